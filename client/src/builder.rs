@@ -123,12 +123,15 @@ impl Builder {
                     hostd_protocol::DEFAULT_ADDRESS
                 )));
             }
-            let tls = credentials.client_config().map_err(|error| {
+            let mut tls = credentials.client_config().map_err(|error| {
                 CallError::from(Failure::new(
                     FailureCode::Unauthenticated,
                     error.to_string(),
                 ))
             })?;
+            // A program that speaks the protocol itself uses that configuration too, and may not know this version.
+            tls.alpn_protocols
+                .insert(0, hostd_protocol::ALPN_CLIENT_3.into());
             let dialer = Dialer::new(
                 hostd_quic::client_config(tls, Profile::Client),
                 self.connect_timeout,

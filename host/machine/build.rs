@@ -1,4 +1,4 @@
-//! Passes the target triple to the crate, for the engine's identity, and wasmtime's version, which `sandbox/legacy` checks.
+//! Passes the target triple to the crate, for the engine's identity, and wasmtime's version, which `sandbox/compat` checks.
 
 use std::path::Path;
 

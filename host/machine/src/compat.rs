@@ -1,6 +1,6 @@
 //! The released names of what was renamed. What older cluster versions need of the sandbox is in `sandbox::compat`.
 //!
-//! It must not know: anything but today's names.
+//! It must not know: what these functions do.
 
 use crate::sandbox::{Engine, Plugin};
 

@@ -90,7 +90,7 @@ impl Credentials {
 
     /// For a client. The server must be any node of the cluster.
     pub fn client_config(&self) -> Result<ClientConfig, PkiError> {
-        self.dialling_config(&[ALPN_CLIENT_3, ALPN_CLIENT_2, ALPN_CLIENT], None)
+        self.dialling_config(&[ALPN_CLIENT_2, ALPN_CLIENT], None)
     }
 
     /// For a client of HTTP/1.1 on a node's TCP port. The server must be any node of the cluster.

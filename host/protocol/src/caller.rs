@@ -1,6 +1,7 @@
 //! Who has made a [call in the log](crate::Command::Call).
 
 use std::borrow::Cow;
+use std::fmt;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -14,10 +15,10 @@ use crate::principal::{Claims, can_have_claims};
 /// The caller of a logged call: its identity, and what a node has verified for it. No client chooses any part of it.
 ///
 /// It is encoded as one string of bytes: a text, or the byte 255 and the fields.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Principal(pub(crate) Form);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Form {
     /// An identity alone. Before cluster version 16, it can have [further parts](text).
     Text(String),
@@ -75,6 +76,14 @@ impl Principal {
         )
     }
 
+    pub(crate) fn decode(bytes: Vec<u8>) -> postcard::Result<Self> {
+        let form = match &bytes[..] {
+            [TYPED, fields @ ..] => codec::decode(fields).map(Form::Typed).ok(),
+            _ => String::from_utf8(bytes).map(Form::Text).ok(),
+        };
+        form.map(Self).ok_or(postcard::Error::SerdeDeCustom)
+    }
+
     /// The common name of its certificate, the name of a user, or that of an end user or a webhook.
     #[inline]
     pub fn identity(&self) -> &str {
@@ -84,7 +93,7 @@ impl Principal {
         }
     }
 
-    /// Those of an end user or a webhook.
+    /// The claims, if it is an end user or a webhook.
     #[inline]
     pub fn claims(&self) -> Option<Cow<'_, Claims>> {
         match &self.0 {
@@ -104,7 +113,7 @@ impl Principal {
         }
     }
 
-    /// Whether only cluster version 16 can read it.
+    /// Whether it needs cluster version 16 or later.
     pub fn is_typed(&self) -> bool {
         matches!(self.0, Form::Typed(_))
     }
@@ -133,6 +142,15 @@ impl From<&str> for Principal {
     }
 }
 
+impl fmt::Debug for Principal {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            Form::Text(all) => all.fmt(out),
+            Form::Typed(fields) => fields.fmt(out),
+        }
+    }
+}
+
 impl Serialize for Principal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &self.0 {
@@ -145,16 +163,6 @@ impl Serialize for Principal {
 impl<'de> Deserialize<'de> for Principal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Self::decode(ByteBuf::deserialize(deserializer)?.into_vec()).map_err(D::Error::custom)
-    }
-}
-
-impl Principal {
-    pub(crate) fn decode(bytes: Vec<u8>) -> postcard::Result<Self> {
-        let form = match &bytes[..] {
-            [TYPED, fields @ ..] => codec::decode(fields).map(Form::Typed).ok(),
-            _ => String::from_utf8(bytes).map(Form::Text).ok(),
-        };
-        form.map(Self).ok_or(postcard::Error::SerdeDeCustom)
     }
 }
 

@@ -201,7 +201,7 @@ pub const VERSION_SECRET_BYTES: u32 = 15;
 /// A removed plugin keeps its whole schema, against which the next version is checked. A node's start does not install it again.
 pub const VERSION_LASTING_REMOVAL: u32 = 16;
 
-/// Members send each other their status in the [tagged encoding](crate::tagged).
+/// Nodes that support it send each other their status in the [tagged encoding](crate::tagged).
 pub const VERSION_TAGGED_STATUS: u32 = 16;
 
 /// The claims, the login and the verified passwords of a [caller](crate::Principal) are fields, and no parts of its name.

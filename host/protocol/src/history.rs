@@ -127,6 +127,9 @@ pub struct WriteDifference {
     pub present: Written,
     /// What the other one wrote.
     pub candidate: Written,
+    /// For these two, whether the version has left the value as it was.
+    #[serde(default, with = "tagged::only")]
+    pub is_unchanged: [bool; 2],
 }
 
 /// What a [`WriteDifference`] is about.
@@ -158,8 +161,5 @@ pub enum Written {
         start: ByteBuf,
         /// The value's length, in bytes.
         bytes: u64,
-        /// Whether the version has left the value as it was.
-        #[serde(default, with = "tagged::only")]
-        is_unchanged: bool,
     },
 }

@@ -116,7 +116,7 @@ pub const ALPN_CLIENT: &[u8] = b"hostd/1";
 /// The same for a client that knows [`Response::Blocks`].
 pub const ALPN_CLIENT_2: &[u8] = b"hostd/2";
 
-/// The same for a client that also knows [`Response::Tagged`]. Clients and nodes offer all three, and prefer this one.
+/// The same for a client that also knows [`Response::Tagged`]. The client library and nodes offer all three, and prefer this one.
 pub const ALPN_CLIENT_3: &[u8] = b"hostd/3";
 
 /// ALPN protocol of connections between nodes.

@@ -14,7 +14,7 @@ pub struct SlowCommand {
     pub plugin: String,
     /// The name in the plugin's profile: that of a command, or one such as `job:NAME`, `timer:*` and `migration:*`.
     pub command: String,
-    /// How long its runs have taken so far.
+    /// How long its runs have taken so far, to a tenth of a second.
     pub seconds: f64,
     /// The number of these runs.
     pub runs: u64,

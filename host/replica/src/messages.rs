@@ -300,7 +300,7 @@ pub enum PeerRequest {
     Erasure,
     /// Any node: what do you know about my directory? Sent to those for which `Hello::can_testify` holds.
     Testify(Inquiry),
-    /// Any node: report your status with your warnings. Sent from cluster version 16 on.
+    /// Any node: report your status with your warnings. Sent to those that support cluster version 16.
     Report,
 }
 

@@ -162,20 +162,22 @@ impl Status {
     /// A row for every member, asked at the same time, sorted by number. A member that does not
     /// answer is listed as unreachable.
     pub(crate) async fn statuses(&self) -> Vec<NodeStatus> {
-        let all = self.ask_all(PeerRequest::Status).await;
+        let all = self
+            .ask_all(PeerRequest::Status, self.own_status().into())
+            .await;
         all.into_iter().map(|member| member.node).collect()
     }
 
     /// The same with their warnings.
     pub(crate) async fn reports(&self) -> Vec<MemberStatus> {
         if self.state.latest().cluster_version() >= VERSION_TAGGED_STATUS {
-            return self.ask_all(PeerRequest::Report).await;
+            return self.ask_all(PeerRequest::Report, self.own_report()).await;
         }
-        let all = self.ask_all(PeerRequest::Status).await;
+        let all = self.ask_all(PeerRequest::Status, self.own_report()).await;
         compat::with_warnings(&self.cluster, all).await
     }
 
-    async fn ask_all(&self, request: PeerRequest) -> Vec<MemberStatus> {
+    async fn ask_all(&self, request: PeerRequest, own: MemberStatus) -> Vec<MemberStatus> {
         let others = self.cluster.other_nodes();
         let asked = self
             .cluster
@@ -190,7 +192,7 @@ impl Status {
             }),
         };
         let mut all: Vec<_> = asked.await.into_iter().map(row).collect();
-        all.push(self.own_report());
+        all.push(own);
         all.sort_by_key(|member| member.node.id);
         // A leader may not have noticed its successor yet.
         let mut leaders: Vec<_> = all

@@ -147,7 +147,9 @@ async fn issuer_warnings(
     let warnings = members
         .filter(|it| it.node.leader)
         .flat_map(|it| it.warnings);
-    let lines = warnings.map(|warning| warning.message);
+    let lines = warnings
+        .filter(|it| it.kind == hostd_protocol::WarningKind::JwtIssuer)
+        .map(|warning| warning.message);
     Ok(lines
         .filter(|line| quoted.iter().any(|it| line.contains(it)))
         .collect())

@@ -14,9 +14,6 @@ use crate::past::log::call_words;
 /// Bytes that are shown of a reply or a value.
 const SHOWN_BYTES: usize = 60;
 
-/// Begins a value that the version has left as it was.
-const UNCHANGED: &str = "unchanged: ";
-
 pub(super) fn add_difference(page: &mut Page, difference: &Difference, tables: &[String]) {
     let line = &difference.line;
     page.line("");
@@ -55,6 +52,9 @@ pub(super) fn add_difference(page: &mut Page, difference: &Difference, tables: &
             Compared::Event(number) => (format!("event {number}"), Some("not published")),
         };
         let sides = [&write.present, &write.candidate];
+        let marks = write
+            .is_unchanged
+            .map(|it| if it { "unchanged: " } else { "" });
         let values = if let Some(absent) = absent {
             sides.map(|side| described(side).unwrap_or_else(|| absent.to_owned()))
         } else if let Some(fields) = changed_fields(write) {
@@ -62,22 +62,19 @@ pub(super) fn add_difference(page: &mut Page, difference: &Difference, tables: &
                 let words = fields
                     .iter()
                     .map(|(name, values)| format!("{name}: {}", values[side]));
-                let mark = if value_of(sides[side]).1 {
-                    UNCHANGED
-                } else {
-                    ""
-                };
+                let mark = marks[side];
                 format!("{mark}{}", words.collect::<Vec<_>>().join(", "))
             })
         } else {
             let [present, candidate] = value_words(write, is_row);
-            [written(sides[0], present), written(sides[1], candidate)]
+            [(0, present), (1, candidate)]
+                .map(|(side, value)| marks[side].to_owned() + &written(sides[side], value))
         };
         add(values, Some(subject));
     }
     let differs_visibly = line.outcome != difference.outcome
         || difference.writes.iter().any(|write| {
-            value_of(&write.present).0 != value_of(&write.candidate).0
+            value_of(&write.present) != value_of(&write.candidate)
                 || discriminant(&write.present) != discriminant(&write.candidate)
         });
     if !differs_visibly {
@@ -93,22 +90,18 @@ fn described(side: &Written) -> Option<String> {
     }
 }
 
-/// A value, which is empty if there is none, and whether the version has left it as it was.
-fn value_of(written: &Written) -> (&[u8], bool) {
+/// A value, which is empty if there is none.
+fn value_of(written: &Written) -> &[u8] {
     match written {
-        Written::Value {
-            start,
-            is_unchanged,
-            ..
-        } => (start, *is_unchanged),
-        Written::Nothing | Written::Removed => (&[], false),
+        Written::Value { start, .. } => start,
+        Written::Nothing | Written::Removed => &[],
     }
 }
 
 /// The fields that differ, if both values are JSON objects. There is none if only secret fields do.
 fn changed_fields(write: &WriteDifference) -> Option<Vec<(String, [Value; 2])>> {
     let parse = |side| {
-        serde_json::from_slice(value_of(side).0)
+        serde_json::from_slice(value_of(side))
             .ok()
             .filter(Value::is_object)
     };
@@ -129,7 +122,7 @@ fn is_row(write: &WriteDifference, tables: &[String]) -> bool {
         let mut values = [&write.present, &write.candidate].into_iter().map(value_of);
         return !write.timer
             && write.key.contains(&b'/')
-            && values.any(|value| value.0.starts_with(b"{\""));
+            && values.any(|value| value.starts_with(b"{\""));
     }
     let key = String::from_utf8_lossy(&write.key);
     let in_database = key.strip_prefix('@').and_then(|key| key.split_once(' '));
@@ -163,7 +156,7 @@ fn outcome_words(outcomes: [Option<&Outcome>; 2]) -> [String; 2] {
 
 /// The values that the versions wrote; empty for a version that wrote none.
 fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
-    let values = [&write.present, &write.candidate].map(|it| value_of(it).0);
+    let values = [&write.present, &write.candidate].map(value_of);
     // Older nodes send the bytes of timers and jobs.
     let is_text = |it: &&[u8]| str::from_utf8(it).is_ok_and(|it| !it.contains(char::is_control));
     let key = &write.key;
@@ -175,10 +168,7 @@ fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
     }
 }
 
-fn written(written: &Written, mut value: String) -> String {
-    if value_of(written).1 {
-        value.insert_str(0, UNCHANGED);
-    }
+fn written(written: &Written, value: String) -> String {
     match written {
         Written::Nothing => "not written".into(),
         Written::Removed => "removed".into(),
@@ -229,9 +219,9 @@ pub(super) fn difference_json(difference: &Difference, tables: &[String]) -> Val
 
 fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
     let is_row = is_row(write, tables);
-    let side = |written: &Written, value: &str| match written {
+    let side = |written: &Written, value: &str, is_unchanged| match written {
         Written::Nothing => json!({ "write": "none" }),
-        Written::Value { .. } if value_of(written).1 => json!({ "write": "none" }),
+        Written::Value { .. } if is_unchanged => json!({ "write": "none" }),
         Written::Removed => json!({ "write": "removed" }),
         Written::Value { bytes, .. } => match serde_json::from_str(value) {
             Ok(row @ Value::Object(_)) if is_row => json!({ "write": "row", "row": row }),
@@ -242,8 +232,8 @@ fn write_json(write: &WriteDifference, tables: &[String]) -> Value {
     let mut object = json!({
         "key": show_bytes(&write.key),
         "timer": write.timer,
-        "present": side(&write.present, &present),
-        "candidate": side(&write.candidate, &candidate),
+        "present": side(&write.present, &present, write.is_unchanged[0]),
+        "candidate": side(&write.candidate, &candidate, write.is_unchanged[1]),
     });
     if let Some(fields) = changed_fields(write) {
         let field = |(name, [present, candidate]): (String, [Value; 2])| json!({ "name": name, "present": present, "candidate": candidate });
@@ -265,12 +255,12 @@ mod tests {
         let [present, candidate] = values.map(|value| Written::Value {
             start: value.as_bytes().to_vec().into(),
             bytes: value.len() as u64,
-            is_unchanged: false,
         });
         WriteDifference {
             compared: Compared::Own,
             key: key.as_bytes().to_vec().into(),
             timer: false,
+            is_unchanged: [false; 2],
             present,
             candidate,
         }

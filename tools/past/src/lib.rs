@@ -8,9 +8,9 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod archive;
+pub mod compat;
 mod effects;
 mod join;
-pub mod older_nodes;
 mod replays;
 pub mod source;
 pub mod undo;

@@ -136,6 +136,11 @@ impl FakeNode {
         let credentials = Credentials::from_dir_node(pki.path(), id).unwrap();
         let listeners = Listeners::bind_quic(address, &credentials).unwrap();
         let endpoint = listeners.quic.clone();
+        // As the old release whose status it shows.
+        let mut tls = credentials.server_config().unwrap();
+        tls.alpn_protocols
+            .retain(|it| it != hostd_protocol::ALPN_CLIENT_3);
+        endpoint.set_server_config(Some(hostd_quic::server_config(tls)));
         let address = endpoint.local_addr().unwrap();
         let seen = Arc::new(Seen::default());
         let gateway = Gateway::serve(

@@ -65,7 +65,7 @@ pub struct Host {
     fuel: u64,
     has_checkpoints: bool,
     caller: String,
-    /// Of an end user, as a JSON object.
+    /// Of an end user.
     claims: Option<Claims>,
     /// Each token that a reply has had, and its login.
     logins: Vec<(String, hostd_machine::Login)>,

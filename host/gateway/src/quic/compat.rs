@@ -37,3 +37,22 @@ impl Protocol {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::dry_run::DryRunReport;
+
+    use super::*;
+
+    #[test]
+    fn an_older_client_gets_the_omissions_of_a_dry_run_as_invariants() {
+        let mut report = DryRunReport::default();
+        report.omit("rows", 2, "they differ");
+        let response = Response::DryRunReport(report.into());
+        assert_eq!(Protocol::V3.convert(response.clone()), response);
+        let Response::Trial(trial) = Protocol::V2.convert(response) else {
+            panic!("it has no other form that such a client knows");
+        };
+        assert_eq!(trial.invariants[0].checked.name, "comparison of rows");
+    }
+}

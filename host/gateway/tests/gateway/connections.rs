@@ -288,3 +288,23 @@ async fn a_client_may_not_open_streams_without_end() {
         Some(ConnectionError::TransportError(_))
     ));
 }
+
+#[tokio::test]
+async fn only_a_client_that_offers_the_third_protocol_gets_tagged_replies() {
+    let world = World::new(Limits::default()).await;
+    let mut old = world.client().await;
+    let mut tls = world.admin().client_config().unwrap();
+    tls.alpn_protocols
+        .insert(0, hostd_protocol::ALPN_CLIENT_3.into());
+    let mut new = crate::support::RawClient::open(world.dial(tls).await.unwrap()).await;
+    let mut answers = Vec::new();
+    for client in [&mut old, &mut new] {
+        client.ask(&[(1, Request::Members)]).await;
+        answers.push(client.answer().await.unwrap().1.unwrap());
+    }
+    assert!(
+        matches!(answers[..], [Response::Members(_), Response::Tagged(_)]),
+        "{answers:?}"
+    );
+    assert_eq!(answers[1].clone().untagged().unwrap(), answers[0]);
+}

@@ -34,7 +34,7 @@ fn without_secrets(error: &str) -> String {
         .and_then(|(_, line)| line.trim_start().split([' ', '=', ':']).next());
     let is_secret = |key: &&str| {
         let key = key.to_ascii_lowercase();
-        ["auth", "cluster", "pass", "token"]
+        ["auth", "backup-to", "cluster", "pass", "recipient", "token"]
             .iter()
             .any(|word| key.contains(word))
     };

@@ -48,7 +48,7 @@ the file of --config.";
 #[expect(clippy::large_enum_variant, reason = "a process has one")]
 #[expect(
     missing_docs,
-    reason = "some have their line of the help at their options"
+    reason = "clap takes the description of some tasks from their options"
 )]
 pub enum Task {
     /// Run a plugin while you write it: build it after each change, upgrade it live, print each call

@@ -206,6 +206,7 @@ fn an_error_in_the_file_shows_no_secret() {
         ("auth = s31415", "auth"),
         ("auth = 31415", "auth"),
         ("token: 31415", "token"),
+        ("backup-to = ['s3://k:31415@b']", "backup-to"),
         ("cluster_secret = ['31415']", "cluster-secret"),
         ("cluster-secrets = '31415'", "unknown field"),
     ] {

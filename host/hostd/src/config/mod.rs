@@ -1,7 +1,7 @@
 //! The configuration of a node, grouped by subject.
 //!
-//! Each subject has one file, with its settings, its flags, and the way from these to those. This module must not know where the
-//! flags come from: `command_line` reads them.
+//! Each subject has one file, with its settings, its flags, and the function that checks and converts the flags.
+//! This module must not know where the flags come from: `command_line` reads them.
 
 pub(crate) mod access;
 pub(crate) mod address;

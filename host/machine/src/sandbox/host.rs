@@ -51,7 +51,7 @@ pub(crate) type Interface<'a> = LinkerInstance<'a, HostState>;
 pub(crate) struct HostState {
     /// The first field, where metered code expects it.
     pub(super) counters: Counters,
-    /// False if wasmtime counts the fuel: see `legacy`.
+    /// False if wasmtime counts the fuel: see `compat`.
     pub(super) is_metered: bool,
     pub(crate) scope: Scope,
     pub(super) memory: MemoryLimiter,

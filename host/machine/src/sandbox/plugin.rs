@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hostd_protocol::Claims;
 use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::{
-    VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET, VERSION_TIMESTAMPS,
+    VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET, VERSION_TIMESTAMPS, VERSION_TRIGGERS,
 };
 use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
@@ -143,16 +143,22 @@ impl Plugin {
             it if it.needs_version_13() => VERSION_TIMESTAMPS,
             _ => 0,
         };
-        schema.max(self.imports.cluster_version())
+        schema.max(self.imports_version())
+    }
+
+    /// A schedule in a time zone counts as an import of `zones`.
+    fn imports_version(&self) -> u32 {
+        let zones = if self.needs_zones {
+            VERSION_TRIGGERS
+        } else {
+            0
+        };
+        self.imports.cluster_version().max(zones)
     }
 
     /// The text with which an older cluster version than that refuses it.
     pub(crate) fn refusal_as_too_new(&self, cluster_version: u32) -> &'static str {
-        compat::refusal_as_too_new(
-            &self.schema,
-            self.imports.cluster_version(),
-            cluster_version,
-        )
+        compat::refusal_as_too_new(&self.schema, self.imports_version(), cluster_version)
     }
 
     /// Whether a call sees what earlier ones have left in its memory, under this cluster version.

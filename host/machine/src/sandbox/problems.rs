@@ -61,7 +61,7 @@ pub enum PluginError {
     Feature {
         /// The feature's name.
         name: &'static str,
-        /// What the check has found that met it. Replicated outcomes have this one's text.
+        /// The error of the check that has failed. Replicated outcomes keep its text.
         problem: Box<PluginError>,
     },
 }

@@ -58,7 +58,7 @@ pub enum QueryTime {
 pub struct Query<'a> {
     /// Who asks.
     pub principal: &'a str,
-    /// The claims of an end user, as a JSON object.
+    /// The claims of an end user.
     pub claims: Option<&'a Claims>,
     /// The plugin's name, perhaps with a database; `None` if the command's name is enough.
     pub plugin: Option<&'a str>,

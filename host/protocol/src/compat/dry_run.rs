@@ -173,12 +173,11 @@ fn mark(write: &mut WriteDifference) {
         Compared::Event(number) => format!("[event {number}]"),
     };
     write.key.splice(..0, label.into_bytes());
-    for side in [&mut write.present, &mut write.candidate] {
-        if let Written::Value {
-            start,
-            bytes,
-            is_unchanged,
-        } = side
+    for (side, is_unchanged) in [&mut write.present, &mut write.candidate]
+        .into_iter()
+        .zip(&mut write.is_unchanged)
+    {
+        if let Written::Value { start, bytes } = side
             && std::mem::take(is_unchanged)
         {
             start.splice(..0, UNCHANGED.iter().copied());
@@ -191,12 +190,11 @@ fn unmark(write: &mut WriteDifference) {
     if let Some((compared, key)) = split_key(&write.key) {
         (write.compared, write.key) = (compared, key.to_vec().into());
     }
-    for side in [&mut write.present, &mut write.candidate] {
-        if let Written::Value {
-            start,
-            bytes,
-            is_unchanged,
-        } = side
+    for (side, is_unchanged) in [&mut write.present, &mut write.candidate]
+        .into_iter()
+        .zip(&mut write.is_unchanged)
+    {
+        if let Written::Value { start, bytes } = side
             && start.starts_with(UNCHANGED)
         {
             start.drain(..UNCHANGED.len());
@@ -233,8 +231,8 @@ mod tests {
                 candidate: Written::Value {
                     start: value.as_bytes().to_vec().into(),
                     bytes: 90,
-                    is_unchanged: *is_unchanged,
                 },
+                is_unchanged: [false, *is_unchanged],
             };
         let logged = Logged::Own {
             principal: "admin".into(),

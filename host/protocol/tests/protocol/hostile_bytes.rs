@@ -127,6 +127,34 @@ fn random_bytes_are_an_error_or_a_message() {
     }
 }
 
+/// Small bytes make short lists and the first variants of enums, so each kind of response is found with some content.
+#[test]
+fn every_response_is_the_same_after_the_tagged_encoding() {
+    let mut random = Random::new(4);
+    let tagged = encode(&Response::Tagged(Vec::new().into()))[0];
+    for variant in 0..tagged {
+        let mut found = 0;
+        for _ in 0..2_000 {
+            let ones = 1 + random.below(6);
+            let mut bytes: Vec<u8> = (0..400)
+                .map(|_| u8::from(random.below(8) < ones) * (1 + u8::from(random.below(9) == 0)))
+                .collect();
+            bytes[0] = variant;
+            let Ok(response) = hostd_protocol::codec::decode_prefix::<Response>(&bytes) else {
+                continue;
+            };
+            let sent: Response = decode(&encode(&response.clone().into_tagged())).unwrap();
+            assert_eq!(
+                encode(&sent.untagged().unwrap()),
+                encode(&response),
+                "{response:?}"
+            );
+            found += 1;
+        }
+        assert!(found >= 20, "only {found} of the variant {variant}");
+    }
+}
+
 #[test]
 fn a_frame_in_damaged_bytes_never_ends_beyond_them() {
     let mut random = Random::new(3);

@@ -119,7 +119,6 @@ pub(crate) fn difference(compared: Compared, texts: &[Option<String>; 2]) -> Wri
         Some(text) => Written::Value {
             start: parts[side].clone().into(),
             bytes: text.len() as u64,
-            is_unchanged: false,
         },
         None => Written::Nothing,
     });
@@ -127,6 +126,7 @@ pub(crate) fn difference(compared: Compared, texts: &[Option<String>; 2]) -> Wri
         compared,
         key: Vec::new().into(),
         timer: false,
+        is_unchanged: [false; 2],
         present,
         candidate,
     }

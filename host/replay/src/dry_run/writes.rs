@@ -94,7 +94,12 @@ pub(crate) fn differences(
             return None;
         }
         let [present, candidate] = written(writes, dates, disclosure);
+        let is_unchanged = |side: usize, written: &Written| {
+            matches!(written, Written::Value { .. })
+                && writes[side].is_none_or(|it| it.is_unchanged(dates))
+        };
         Some(WriteDifference {
+            is_unchanged: [is_unchanged(0, &present), is_unchanged(1, &candidate)],
             compared: Compared::Own,
             key: ByteBuf::from(shown_name(name, writes, disclosure)),
             timer: name.0 == ChangedKind::Timer,
@@ -380,7 +385,6 @@ fn written(writes: [Option<&Write<'_>>; 2], dates: Dates, disclosure: &Disclosur
             Some(value) => Written::Value {
                 start: ByteBuf::from(parts[side].clone()),
                 bytes: value.len() as u64,
-                is_unchanged,
             },
         }
     })
@@ -578,7 +582,8 @@ mod tests {
         assert_eq!(found([Vec::new(), write([None, None])], [None; 2]), []);
         for idle in [Vec::new(), write([old, old])] {
             let found = found([write([old, new]), idle], [None; 2]);
-            assert_eq!(texts(&found), ["k", "new", "unchanged: old"]);
+            assert_eq!(texts(&found), ["k", "new", "old"]);
+            assert_eq!(found[0].is_unchanged, [false, true]);
         }
     }
 

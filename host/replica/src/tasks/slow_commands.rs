@@ -82,7 +82,7 @@ impl Stall {
         Some(SlowCommand {
             plugin: plugin.clone(),
             command: command.clone(),
-            seconds: share.time.as_secs_f64(),
+            seconds: (share.time.as_secs_f64() * 10.0).round() / 10.0,
             runs: share.runs.1.saturating_sub(share.runs.0) + 1,
         })
     }

@@ -1,7 +1,7 @@
 //! `hostctl log show`: who called what and when, with which outcome, and which rows it changed.
 
 use hostd_data::DataError;
-use hostd_past::{Past, older_nodes};
+use hostd_past::{Past, compat};
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{Detail, LogQuery, Period};
@@ -90,10 +90,10 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
                 if older_nodes_can && error.code() == "unsupported" =>
             {
                 if query.is_newest {
-                    older_nodes::newest(client, query.plugin, query.count, print).await
+                    compat::newest(client, query.plugin, query.count, print).await
                 } else {
                     let from = show.from.unwrap_or(0);
-                    older_nodes::onwards(client, query.plugin, from, query.count, print).await
+                    compat::onwards(client, query.plugin, from, query.count, print).await
                 }
             }
             (listed, _) => listed,

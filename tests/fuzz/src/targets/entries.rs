@@ -30,8 +30,10 @@ fn run(bytes: &[u8]) {
 }
 
 fn seeds() -> Vec<Vec<u8>> {
-    let call = |once| Command::Call {
-        principal: "alice".into(),
+    let call = |once: Option<_>| Command::Call {
+        // A typed caller, and a text.
+        principal: hostd_protocol::Principal::from("alice")
+            .with_passwords("[0]", 15 + u32::from(once.is_some())),
         plugin: Some("kv".into()),
         command: "set".into(),
         arguments: vec![b"key".to_vec().into(), b"value".to_vec().into()],

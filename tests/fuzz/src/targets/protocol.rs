@@ -1,5 +1,6 @@
 //! Messages between clients and nodes, in both directions.
 
+use hostd_protocol::codec::{decode, decode_prefix, encode};
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::{
     Access, Argument, ArgumentKind, ArgumentType, Call, CallError, Change, ChangeEvent, Changed,
@@ -35,7 +36,7 @@ fn run(bytes: &[u8]) {
         // An empty argument has one byte in the network. In a vector that grows by doubling, it
         // needs up to three times 24 bytes.
         0 => round_trip::<(u64, Request)>(bytes, 72),
-        1 => round_trip::<ResponseFrame>(bytes, RESPONSE_FACTOR),
+        1 => response(bytes),
         2 => round_trip::<Reply>(bytes, 96),
         3 => {
             round_trip::<PluginDescription>(bytes, RESPONSE_FACTOR);
@@ -45,9 +46,24 @@ fn run(bytes: &[u8]) {
     }
 }
 
+/// A report that lacks fields grows when it is encoded again, so it only has to stay the same from then on.
+fn response(bytes: &[u8]) {
+    let first_tagged = u32::from(encode(&Response::Tagged(Vec::new().into()))[0]);
+    let head = decode_prefix::<(u64, Result<u32, ()>)>(bytes);
+    if !matches!(head, Ok((_, Ok(variant))) if variant >= first_tagged) {
+        round_trip::<ResponseFrame>(bytes, RESPONSE_FACTOR);
+    }
+    let read = |bytes: &[u8]| decode::<ResponseFrame>(bytes).ok()?.1.ok()?.untagged().ok();
+    if let Some(response) = read(bytes) {
+        let frame: ResponseFrame = (1, Ok(response.clone().into_tagged()));
+        let again = read(&encode(&frame)).expect("what was encoded is decoded");
+        assert_eq!(encode(&again), encode(&response), "the value has changed");
+    }
+}
+
 /// Does with a description what the gateway does for every protocol.
 fn describe(bytes: &[u8]) {
-    let Ok(description) = hostd_protocol::codec::decode::<PluginDescription>(bytes) else {
+    let Ok(description) = decode::<PluginDescription>(bytes) else {
         return;
     };
     for command in &description.commands {
@@ -154,6 +170,15 @@ fn seeds() -> Vec<Vec<u8>> {
         Response::Done,
         Response::Commands(vec![description()]),
         Response::Status(vec![status()]),
+        Response::Commands(vec![description()]).into_tagged(),
+        Response::ClusterStatus(
+            hostd_protocol::ClusterStatus::new(
+                vec![status().into()],
+                &hostd_protocol::ClockComparison::default(),
+            )
+            .into(),
+        ),
+        Response::DryRunReport(hostd_protocol::dry_run::DryRunReport::default().into()),
         Response::Members(vec![Member {
             id: 1,
             address: "127.0.0.1:1".into(),

@@ -28,7 +28,7 @@ pub(super) fn refusal_as_too_new(
     let knows_imports = imports <= cluster_version;
     let blames_schema = match imports {
         VERSION_TABLES.. => knows_imports,
-        // Later releases also blame the schema for older imports, if it needs more than those.
+        // With imports from before version 13, a schema that needs version 13 or 14 is blamed in any case.
         _ => knows_imports || schema.needs_version_14() || schema.needs_version_13(),
     };
     if blames_schema {

@@ -1,8 +1,8 @@
 //! Checks that a rewritten component can use the intrinsics only on the fields of [`Counters`].
 //!
 //! They load and store at any address of this process, so one wrong index in the rewriter would let a plugin out of its
-//! sandbox. This pass reads only the result, and shares no code with the rewriter but the constant prelude of components.
-//! wasmtime checks the types afterwards.
+//! sandbox. This pass reads only the result, and shares only constants with the rewriter: the names of the intrinsics, and
+//! the prelude of components. wasmtime checks the types afterwards.
 
 use std::mem::offset_of;
 
@@ -44,6 +44,13 @@ fn ensure(holds: bool, problem: &str) -> Result<(), Unverified> {
 /// Verifies a component, and all components and modules in it. Each component must begin with `prelude`.
 pub(super) fn verify(binary: &[u8], prelude: &[u8]) -> Result<(), Unverified> {
     // The intrinsics of the module that is being read, and the end of the last prelude.
+    let has_prelude = |component: &[u8]| {
+        ensure(
+            component.starts_with(prelude),
+            "a component lacks the prelude",
+        )
+    };
+    has_prelude(binary)?;
     let (mut intrinsics, mut prelude_end) = (Intrinsics::default(), 0);
     for payload in Parser::new(0).parse_all(binary) {
         match payload? {
@@ -51,13 +58,10 @@ pub(super) fn verify(binary: &[u8], prelude: &[u8]) -> Result<(), Unverified> {
                 encoding: wasmparser::Encoding::Module,
                 ..
             } => intrinsics = Intrinsics::default(),
-            Payload::Version { range, .. } => {
-                ensure(
-                    binary[range.start..].starts_with(prelude),
-                    "a component lacks the prelude",
-                )?;
-                prelude_end = range.start + prelude.len();
-            }
+            Payload::Version { range, .. } => prelude_end = range.start + prelude.len(),
+            Payload::ComponentSection {
+                unchecked_range, ..
+            } => has_prelude(binary.get(unchecked_range).unwrap_or_default())?,
             payload
                 if payload
                     .as_section()
@@ -129,7 +133,7 @@ const STORE: usize = 2;
 /// What is known about an operand.
 #[derive(Clone, Copy, PartialEq)]
 enum Value {
-    /// The address of the counters, and so many bytes.
+    /// The address of the counters plus an offset, in bytes.
     Address(i64),
     Constant(i64),
     Number,
@@ -478,7 +482,19 @@ mod tests {
                 "row {row}"
             );
         }
-        let nested = problem(|it| _ = it.section(&NestedComponentSection(&Component::new())));
-        assert_eq!(nested, "a component lacks the prelude");
+        // A nested component ends within its prelude, whose rest the outer one has.
+        let (prelude, header) = (prelude().finish(), Component::new().finish());
+        let mut cut = Component::new();
+        cut.section(&NestedComponentSection(&Component::new()));
+        let binary = [
+            &prelude,
+            &cut.finish()[header.len()..],
+            &prelude[header.len()..],
+        ]
+        .concat();
+        assert_eq!(
+            verify(&binary, &prelude).unwrap_err().0,
+            "a component lacks the prelude"
+        );
     }
 }
