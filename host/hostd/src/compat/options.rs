@@ -22,131 +22,79 @@ use crate::recover_cluster::RecoverClusterOptions;
 use crate::recover_entry::RecoverEntryOptions;
 use crate::values;
 
-/// Runs WebAssembly components as a replicated state machine.
-///
-/// `hostd --plugin ticket` starts a cluster of one node. Then: `hostctl call ticket`.
-#[derive(Debug, Default, Parser, Deserialize)]
-#[command(name = "hostd", version, after_help = EXAMPLES, max_term_width = 100, args_conflicts_with_subcommands = true, mut_args = as_declared())]
-#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub struct Options {
-    /// Another task than to run a node.
-    #[command(subcommand)]
-    #[serde(skip)]
-    pub command: Option<Command>,
-    /// `--plugin`
-    #[serde(deserialize_with = "values::de::list")]
-    pub plugin: Vec<PathBuf>,
-    /// `--node-id`
-    pub node_id: Option<u64>,
-    /// `--listen`
-    #[serde(deserialize_with = "address::deserialize")]
-    pub listen: Option<SocketAddr>,
-    /// `--advertise`
-    pub advertise: Option<String>,
-    /// `--data`
-    pub data: Option<PathBuf>,
-    /// `--join`
-    #[serde(deserialize_with = "values::de::list")]
-    pub join: Vec<String>,
-    /// `--bootstrap-expect`
-    pub bootstrap_expect: Option<usize>,
-    /// `--pki`
-    pub pki: Option<PathBuf>,
-    /// `--ca`
-    pub ca: Option<PathBuf>,
-    /// `--cert`
-    pub cert: Option<PathBuf>,
-    /// `--key`
-    pub key: Option<PathBuf>,
-    /// `--tls-cert`
-    pub tls_cert: Option<PathBuf>,
-    /// `--tls-key`
-    pub tls_key: Option<PathBuf>,
-    /// `--token`
-    pub token: Option<String>,
-    /// `--no-sync`
-    #[serde(alias = "nosync")]
-    pub no_sync: bool,
-    /// `--open-reads`
-    #[serde(alias = "openreads")]
-    pub open_reads: bool,
-    /// `--config`
-    #[serde(skip)]
-    pub config: Option<PathBuf>,
-    /// `--log-level`
-    #[serde(deserialize_with = "values::de::choice")]
-    pub log_level: Option<LogLevel>,
-    /// `--log-format`
-    #[serde(deserialize_with = "values::de::choice")]
-    pub log_format: Option<LogFormat>,
-    /// `--auth`
-    pub auth: Option<String>,
-    /// `--restore`
-    pub restore: Option<PathBuf>,
-    /// `--require`
-    #[serde(deserialize_with = "values::de::choice")]
-    pub require: Option<RequireOption>,
-    /// `--cors`
-    #[serde(deserialize_with = "values::de::list")]
-    pub cors: Vec<String>,
-    /// `--jwt-issuer`
-    pub jwt_issuer: Option<String>,
-    /// `--jwt-audience`
-    #[serde(deserialize_with = "values::de::text")]
-    pub jwt_audience: Option<String>,
-    /// `--jwt-keys`
-    pub jwt_keys: Option<String>,
-    /// `--jwt-claim`
-    #[serde(deserialize_with = "values::de::list")]
-    pub jwt_claim: Vec<String>,
-    /// `--policy`
-    pub policy: Option<PathBuf>,
-    /// `--redirect`
-    pub redirect: bool,
-    /// `--try-errors`
-    pub try_errors: bool,
-    /// `--redis-plugin`
-    pub redis_plugin: Option<String>,
-    /// `--endpoint-secrets`
-    pub endpoint_secrets: Option<PathBuf>,
-    /// `--watch-history`
-    #[serde(deserialize_with = "values::de::text")]
-    pub watch_history: Option<String>,
-    /// `--election-timeout`
-    #[serde(deserialize_with = "values::de::text")]
-    pub election_timeout: Option<String>,
-    /// `--recover`
-    pub recover: bool,
-    /// `--rules-max`
-    pub rules_max: Option<u32>,
-    /// Hidden switches of the systems that hostd replaces.
-    #[command(flatten)]
-    #[serde(skip)]
-    pub other_systems: OtherSwitches,
-}
-
-/// Lists the fields of [`Options`] by the subject that has them today.
+/// Makes [`Options`] of its fields, each after the subject that declares that flag today.
 macro_rules! released {
-    ($($subject:ident: $($flag:ident),*;)*) => {
-        const RELEASED: &[&str] = &[$($(stringify!($flag),)*)*];
+    ($($(#[$attribute:meta])? $subject:ident.$flag:ident: $type:ty,)*) => {
+        /// Runs WebAssembly components as a replicated state machine.
+        ///
+        /// `hostd --plugin ticket` starts a cluster of one node. Then: `hostctl call ticket`.
+        #[derive(Debug, Default, Parser, Deserialize)]
+        #[command(name = "hostd", version, after_help = EXAMPLES, max_term_width = 100)]
+        #[command(args_conflicts_with_subcommands = true, mut_args = as_declared())]
+        #[serde(deny_unknown_fields, rename_all = "kebab-case")]
+        pub struct Options {
+            /// Another task than to run a node.
+            #[command(subcommand)]
+            #[serde(skip)]
+            pub command: Option<Command>,
+            $(
+                /// The flag of this name.
+                #[serde(default)]
+                $(#[$attribute])?
+                pub $flag: $type,
+            )*
+            /// Hidden switches of the systems that hostd replaces.
+            #[command(flatten)]
+            #[serde(skip)]
+            pub other_systems: OtherSwitches,
+        }
+
+        const RELEASED: &[&str] = &[$(stringify!($flag)),*];
 
         fn swap(options: &mut Options, flags: &mut Flags) {
-            $($(std::mem::swap(&mut options.$flag, &mut flags.$subject.$flag);)*)*
+            $(std::mem::swap(&mut options.$flag, &mut flags.$subject.$flag);)*
             std::mem::swap(&mut options.other_systems, &mut flags.other_systems);
         }
     };
 }
 
 released! {
-    node: node_id, listen, advertise, data, no_sync, open_reads, config;
-    cluster: join, bootstrap_expect, token, restore, election_timeout, recover, rules_max;
-    tls: pki, ca, cert, key, tls_cert, tls_key, require;
-    access: auth, jwt_issuer, jwt_audience, jwt_keys, jwt_claim, policy;
-    web: cors;
-    plugins: plugin, endpoint_secrets;
-    redis: redirect, try_errors, redis_plugin;
-    memory: watch_history;
-    log: log_level, log_format;
+    #[serde(deserialize_with = "values::de::list")] plugins.plugin: Vec<PathBuf>,
+    node.node_id: Option<u64>,
+    #[serde(deserialize_with = "address::deserialize")] node.listen: Option<SocketAddr>,
+    node.advertise: Option<String>,
+    node.data: Option<PathBuf>,
+    #[serde(deserialize_with = "values::de::list")] cluster.join: Vec<String>,
+    cluster.bootstrap_expect: Option<usize>,
+    tls.pki: Option<PathBuf>,
+    tls.ca: Option<PathBuf>,
+    tls.cert: Option<PathBuf>,
+    tls.key: Option<PathBuf>,
+    tls.tls_cert: Option<PathBuf>,
+    tls.tls_key: Option<PathBuf>,
+    cluster.token: Option<String>,
+    #[serde(alias = "nosync")] node.no_sync: bool,
+    #[serde(alias = "openreads")] node.open_reads: bool,
+    #[serde(skip)] node.config: Option<PathBuf>,
+    #[serde(deserialize_with = "values::de::choice")] log.log_level: Option<LogLevel>,
+    #[serde(deserialize_with = "values::de::choice")] log.log_format: Option<LogFormat>,
+    access.auth: Option<String>,
+    cluster.restore: Option<PathBuf>,
+    #[serde(deserialize_with = "values::de::choice")] tls.require: Option<RequireOption>,
+    #[serde(deserialize_with = "values::de::list")] web.cors: Vec<String>,
+    access.jwt_issuer: Option<String>,
+    #[serde(deserialize_with = "values::de::text")] access.jwt_audience: Option<String>,
+    access.jwt_keys: Option<String>,
+    #[serde(deserialize_with = "values::de::list")] access.jwt_claim: Vec<String>,
+    access.policy: Option<PathBuf>,
+    redis.redirect: bool,
+    redis.try_errors: bool,
+    redis.redis_plugin: Option<String>,
+    plugins.endpoint_secrets: Option<PathBuf>,
+    #[serde(deserialize_with = "values::de::text")] memory.watch_history: Option<String>,
+    #[serde(deserialize_with = "values::de::text")] cluster.election_timeout: Option<String>,
+    cluster.recover: bool,
+    cluster.rules_max: Option<u32>,
 }
 
 /// Gives each field of [`Options`] today's declaration. The flags of a program that flattens them into its own stay as they are.

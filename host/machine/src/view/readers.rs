@@ -59,7 +59,7 @@ impl View {
         }
     }
 
-    /// The reader of outbox.
+    /// The reader of the outbox.
     pub fn outbox(&self) -> OutboxReader<'_> {
         OutboxReader {
             layers: &self.layers,
