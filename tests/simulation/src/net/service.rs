@@ -40,6 +40,8 @@ pub(crate) struct Received {
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
     pub(crate) at: Duration,
+    /// Numbers the HTTP clients. Each new leader makes one for the endpoint.
+    pub(crate) sender: u64,
     pub(crate) url: String,
     pub(crate) body: String,
 }
@@ -56,6 +58,7 @@ struct Inner {
     chance: Chance,
     received: Vec<Received>,
     sent: Vec<Sent>,
+    senders: u64,
     now: Duration,
     /// The simulated time at which the work for each key ends.
     ends: BTreeMap<String, Duration>,
@@ -64,7 +67,10 @@ struct Inner {
 impl Transport for Service {
     fn client(&self, _: ClientSettings) -> BoxFuture<'static, Result<Client, String>> {
         let service = self.clone();
-        let client: Client = Arc::new(move |attempt| Box::pin(service.clone().respond(attempt)));
+        self.lock().senders += 1;
+        let sender = self.lock().senders;
+        let client: Client =
+            Arc::new(move |attempt| Box::pin(service.clone().respond(sender, attempt)));
         Box::pin(async { Ok(client) })
     }
 }
@@ -75,6 +81,7 @@ impl Service {
             chance: Chance::new(seed, "HTTP service"),
             received: Vec::new(),
             sent: Vec::new(),
+            senders: 0,
             now: Duration::ZERO,
             ends: BTreeMap::new(),
         };
@@ -99,7 +106,7 @@ impl Service {
         self.lock().sent.clone()
     }
 
-    async fn respond(self, attempt: Attempt) -> Result<HttpResponse, String> {
+    async fn respond(self, sender: u64, attempt: Attempt) -> Result<HttpResponse, String> {
         let mut headers = attempt.headers.into_iter();
         let header = headers
             .find(|(name, _)| name == "idempotency-key" || name == REQUEST_ID)
@@ -107,6 +114,7 @@ impl Service {
         let body = String::from_utf8_lossy(&attempt.body).into_owned();
         let sent = Sent {
             at: self.lock().now,
+            sender,
             url: attempt.url,
             body: body.clone(),
         };

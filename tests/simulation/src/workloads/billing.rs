@@ -1,7 +1,7 @@
 //! Checkouts pass billing runs at an endpoint with a rate limit, the runs end too, and no second has more attempts than the
 //! limit allows. The check needs clocks that are not fast. The service is that of `outbox`, so the two cannot run together.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,7 +20,8 @@ const PER_SECOND: usize = 40;
 const KINDS: [&str; 4] = ["bill", "job", "timers", "ordered"];
 const CUSTOMERS: u64 = 120;
 
-/// Requests of runs that may be sent while a checkout waits. It waits for earlier checkouts too, and for a turn of each flow.
+/// Requests of runs that one leader may send while a checkout waits. It waits for earlier checkouts too, and for a turn of each
+/// flow. The next leader repeats all requests without a logged response, so the wait begins again there.
 const OVERTAKING_MAX: usize = 40;
 
 #[derive(Default)]
@@ -121,7 +122,11 @@ fn check_checkouts(checkouts: &[(String, Duration)], sent: &[Sent]) -> Result<()
             return Err(format!("the request {body} was never sent"));
         };
         let has_overtaken = |it: &&Sent| it.at > *acknowledged && it.url.ends_with("/monthly");
-        let count = sent[..own].iter().filter(has_overtaken).count();
+        let mut by_leader = BTreeMap::<u64, usize>::new();
+        for attempt in sent[..own].iter().filter(has_overtaken) {
+            *by_leader.entry(attempt.sender).or_default() += 1;
+        }
+        let count = by_leader.into_values().max().unwrap_or(0);
         if count > OVERTAKING_MAX {
             return Err(format!(
                 "{body} has waited behind {count} requests of billing runs"
