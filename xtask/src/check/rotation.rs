@@ -79,7 +79,8 @@ pub(super) const ROTATING: &[Check] = &[
     check(&steps::COSTS, "plugins/kv"),
     check(
         &stories::BACKUP,
-        "host/archive host/backup host/machine/src/erasure host/replay host/replica/src/archiver host/replica/src/erasure tools/past",
+        "host/archive host/backup host/machine/src/erasure host/replay host/replica/src/archiver host/replica/src/erasure \
+         host/verify tools/past",
     ),
     check(&planted("planted-4"), PLANTED),
     check(
@@ -122,8 +123,8 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::SIM_SEEDS,
-        "host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions host/machine/src/state host/machine/src/view \
-         host/replica/src host/store/src tests/simulation/src",
+        "host/machine/src/compat.rs host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions \
+         host/machine/src/state host/machine/src/view host/replica/src host/store/src tests/simulation/src",
     ),
     check(
         &stories::PLUGINS,
