@@ -64,7 +64,7 @@ impl PasswordsReader<'_> {
         Ok(all)
     }
 
-    /// The task for a result of [`View::find_passwords`], in a call by this identity.
+    /// The task for a result of [`Self::find`], in a call by this identity.
     pub fn task(
         &self,
         command: &ResolvedCommand,
