@@ -3,7 +3,7 @@
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 24] = [
+pub const FILES: [(&str, &str); 25] = [
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -15,6 +15,7 @@ pub const FILES: [(&str, &str); 24] = [
     ("indexes.wit", include_str!("../../../wit/indexes.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("logins.wit", include_str!("../../../wit/logins.wit")),
+    ("migrations.wit", include_str!("../../../wit/migrations.wit")),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("pending.wit", include_str!("../../../wit/pending.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),
@@ -30,7 +31,7 @@ pub const FILES: [(&str, &str); 24] = [
     ("zones.wit", include_str!("../../../wit/zones.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application`, `logic` or `backend`.
+/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application`, `logic`, `backend` or `migrating`.
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {

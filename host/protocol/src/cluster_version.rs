@@ -206,3 +206,7 @@ pub const VERSION_TAGGED_STATUS: u32 = 16;
 
 /// The claims, the login and the verified passwords of a [caller](crate::Principal) are fields, and no parts of its name.
 pub const VERSION_TYPED_CALLERS: u32 = 16;
+
+/// Plugins can import `migrations`: the cluster records their named steps, and can take them back. A conversion that could run
+/// twice or never is refused.
+pub const VERSION_STEPS: u32 = 16;

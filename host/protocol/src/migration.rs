@@ -27,6 +27,9 @@ pub struct UpgradeOptions {
     // The encoding of the options is released, so messages have variants for this.
     #[serde(skip)]
     pub skip_invariants: bool,
+    /// The version is an earlier one, and the steps that it lacks are taken back. It needs cluster version 16.
+    #[serde(skip)]
+    pub reverts: bool,
 }
 
 impl UpgradeOptions {
@@ -77,12 +80,27 @@ pub enum MigrationChange {
         /// The other options.
         options: UpgradeOptions,
     },
+    /// [`MigrationChange::Activate`] with [`UpgradeOptions::reverts`], from cluster version 16 on.
+    Revert {
+        /// BLAKE3 of the component.
+        digest: [u8; 32],
+        /// The other options.
+        options: UpgradeOptions,
+        /// [`UpgradeOptions::skip_invariants`].
+        skip_invariants: bool,
+    },
 }
 
 impl MigrationChange {
     /// The activation that can carry these options.
     pub fn activate(digest: [u8; 32], replace: bool, options: UpgradeOptions) -> Self {
-        if options.skip_invariants {
+        if options.reverts {
+            Self::Revert {
+                digest,
+                options,
+                skip_invariants: options.skip_invariants,
+            }
+        } else if options.skip_invariants {
             Self::ActivateUnchecked {
                 digest,
                 replace,

@@ -49,6 +49,7 @@ mod schedule;
 mod secrets;
 mod settings;
 mod signature;
+pub mod steps;
 mod stored_row;
 mod table;
 #[cfg(test)]

@@ -61,7 +61,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<Reply, CallError> {
         if let MigrationChange::Activate { digest, .. }
-        | MigrationChange::ActivateUnchecked { digest, .. } = &change
+        | MigrationChange::ActivateUnchecked { digest, .. }
+        | MigrationChange::Revert { digest, .. } = &change
         {
             self.prepare(principal, *digest, deadline).await?;
         }

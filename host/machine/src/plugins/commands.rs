@@ -82,6 +82,14 @@ impl Machine {
                 let options = options.skipping_invariants(skips);
                 self.activate(moment, principal, &digest, replace, options)
             }
+            MigrationChange::Revert {
+                digest,
+                mut options,
+                skip_invariants,
+            } => {
+                (options.reverts, options.skip_invariants) = (true, skip_invariants);
+                self.activate(moment, principal, &digest, true, options)
+            }
             MigrationChange::Cancel { plugin } => self.migrator(moment).cancel(&principal, &plugin),
         }
     }

@@ -79,6 +79,11 @@ const MIGRATIONS: Feature = Feature {
     lack: "cannot check or cancel a migration",
 };
 
+const STEPS: Feature = Feature {
+    version: since::VERSION_STEPS,
+    lack: "cannot take back a deploy or a migration",
+};
+
 const VERDICTS: Feature = Feature {
     version: since::VERSION_VERDICTS,
     lack: "does not check the invariants of a migration",
@@ -627,6 +632,17 @@ fn migration(change: &MigrationChange) -> Operation {
         } => {
             let flags = options.skipping_invariants(true).flags();
             return activation(digest, *replace, &flags).since(VERDICTS);
+        }
+        MigrationChange::Revert {
+            digest,
+            options,
+            skip_invariants,
+        } => {
+            let flags = options.skipping_invariants(*skip_invariants).flags();
+            let words = format!("plugin rollback {}{flags}", hex(digest));
+            return declare(Administer, Idempotent, words)
+                .shown_as("revert", format!("component {}{flags}", short(digest)))
+                .since(STEPS);
         }
         MigrationChange::Cancel { plugin } => {
             declare(Administer, Idempotent, format!("plugin cancel {plugin}"))

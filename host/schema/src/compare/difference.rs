@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::paths::Typed;
 use crate::value::Codec;
 use crate::{Dates, Field, Schema, Type, Variant};
 
@@ -10,7 +11,7 @@ const DEPTH_MAX: usize = 64;
 
 /// How a new type differs from an old one at some place.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Difference {
+pub(crate) enum Difference {
     OptionalFieldAdded,
     RequiredFieldAdded,
     FieldRemoved,
@@ -107,6 +108,11 @@ pub(super) fn differences(
     };
     walk.compare("", old, new, encoding);
     walk.found
+}
+
+/// The differences between two types of rows.
+pub(crate) fn tagged_differences(old: Typed<'_>, new: Typed<'_>) -> Vec<(String, Difference)> {
+    differences(old, new, Encoding::Tagged)
 }
 
 struct Walk<'a> {

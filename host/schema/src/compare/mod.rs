@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Language, Schema};
 use callers::Callers;
 pub use calls::Plugins;
-use difference::Difference;
+pub(crate) use difference::{Difference, tagged_differences};
 pub(crate) use difference::name as type_name;
 
 /// A report has at most so many findings of each severity.

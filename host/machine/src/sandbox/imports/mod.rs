@@ -27,6 +27,7 @@ const INTERFACES: &[(&str, u32, Option<Add>)] = &[
     ("indexes", since::VERSION_PARTIAL_INDEXES, Some(add_marker)),
     ("log", 0, Some(crate::plugins::logs::imports::add)),
     ("logins", since::VERSION_LOGINS, Some(crate::logins::imports::add)),
+    ("migrations", since::VERSION_STEPS, None),
     ("outbox", since::VERSION_OUTBOX, Some(crate::outbox::imports::add)),
     ("pending", since::VERSION_PENDING, Some(crate::outbox::pending::imports::add)),
     ("random", 0, Some(random::add)),
