@@ -127,6 +127,19 @@ pub struct MigrationVerdict {
     pub failure: Option<String>,
 }
 
+/// A step that a cluster has run on a plugin's data. The state keeps it, so its encoding is part of the cluster version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RanStep {
+    /// The name of its file without `.json`.
+    pub name: String,
+    /// The hash of its files in the version that runs. It is empty for a squashed step.
+    pub checksum: String,
+    /// The log entry with which it took effect.
+    pub index: u64,
+    /// The time of that entry.
+    pub time: TimeNs,
+}
+
 /// A request about an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MigrationRequest {

@@ -120,8 +120,27 @@ impl Language {
         )
     }
 
+    /// The declaration that a plugin uses this schema version as it is.
+    pub(crate) fn reads(self, version: u32) -> String {
+        self.choose(
+            format!("`reads = [{version}]`"),
+            format!("`Reads: []uint32{{{version}}}`"),
+            format!("`reads: [{version}]`"),
+        )
+    }
+
+    /// The declaration that a conversion takes this schema version.
+    #[expect(clippy::wrong_self_convention, reason = "the option's name is `from`")]
+    pub(crate) fn from_versions(self, version: u32) -> String {
+        self.choose(
+            format!("`from = {version}`"),
+            format!("{version} as its last argument"),
+            format!("`from: [{version}]`"),
+        )
+    }
+
     /// The declaration that a conversion may lose these tables' rows or fields' values.
-    pub(crate) fn drops(self, places: &[String]) -> String {
+    pub fn drops(self, places: &[String]) -> String {
         let list = places.join("\", \"");
         self.choose(
             format!("drops = [\"{list}\"]"),

@@ -27,7 +27,7 @@ pub(crate) struct Found<'a> {
     pub(crate) is_secret: bool,
 }
 
-fn join<'a>(path: &str, name: Cow<'a, str>) -> Cow<'a, str> {
+pub(crate) fn join<'a>(path: &str, name: Cow<'a, str>) -> Cow<'a, str> {
     match (path, &*name) {
         ("", _) => name,
         (_, "") => path.to_owned().into(),
@@ -68,6 +68,26 @@ pub(crate) fn members((schema, ty): Typed<'_>) -> Vec<(Cow<'_, str>, &Type)> {
 pub(crate) fn member<'a>(outer: Typed<'a>, name: &str) -> Option<&'a Type> {
     let mut members = members(outer).into_iter();
     members.find(|(own, _)| own == name).map(|(_, ty)| ty)
+}
+
+/// The type of the field or variant at a path. That of a variant without a value is the unit.
+pub(crate) fn type_at<'a>((schema, mut ty): Typed<'a>, path: &str) -> Option<&'a Type> {
+    for name in path.split('.') {
+        for _ in 0..DEPTH_MAX {
+            match member((schema, ty), "") {
+                Some(item) if name != KEY => ty = item,
+                _ => break,
+            }
+        }
+        ty = match schema.without_option(ty).0 {
+            Type::Enum(variants) => {
+                let variant = variants.iter().find(|it| it.name == name)?;
+                variant.ty.as_ref().unwrap_or(&Type::Unit)
+            }
+            _ => member((schema, ty), name)?,
+        };
+    }
+    Some(ty)
 }
 
 /// Whether a type has a place with this path. An undeclared type may have any.

@@ -137,6 +137,25 @@ impl Schema {
         Ok(())
     }
 
+    /// Checks types that are to be rows, and may refer to its named types.
+    pub(crate) fn validate_rows(&self, rows: &[Type]) -> Checked {
+        let mut validator = Validator {
+            schema: self,
+            visited: BTreeSet::new(),
+            prefixes: BTreeMap::new(),
+        };
+        for (name, ty) in &self.types {
+            validator.well_formed(ty).map_err(at("type", name))?;
+        }
+        for row in rows {
+            validator.ty(row, Usage::Value)?;
+            if !matches!(self.resolve(row), Type::Record(_)) {
+                return Err("rows must be records".into());
+            }
+        }
+        self.validate_defaults(self.reachable(rows).into_iter())
+    }
+
     /// Checks the names and types of settings, which may refer to its named types.
     pub(crate) fn validate_settings(&self, settings: &[(&String, &Type)]) -> Checked {
         let mut validator = Validator {

@@ -13,6 +13,7 @@ use super::logs::Cause;
 use crate::Fault;
 use crate::data::keyspace::databases::{Database, Selection};
 use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::migrations::commands::convert::Halt;
 use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;
@@ -52,8 +53,8 @@ struct Part<'a> {
     databases: Option<Selection>,
     /// The plugin with these databases, once it has them.
     replaced: Option<Arc<Installed>>,
-    /// Why its migration has to end.
-    halted: Option<String>,
+    /// Why its migration cannot go on.
+    halted: Option<Halt>,
 }
 
 impl<'a> Part<'a> {
@@ -198,9 +199,8 @@ impl Machine {
                 self.migrator(moment).restart_migration(replaced)?;
                 self.bulk(moment).follow_databases(replaced);
             }
-            if let Some(reason) = part.halted.take() {
-                self.migrator(moment)
-                    .fail_migration(part.installed.id, reason)?;
+            if let Some(halt) = part.halted.take() {
+                self.migrator(moment).halt(part.installed.id, halt)?;
             }
         }
         Ok(Ok(()))
@@ -226,9 +226,9 @@ impl Machine {
             match migrator.mirrored(installed, writes)? {
                 Ok(mirrored) => {
                     writes.extend(mirrored);
-                    part.halted = migrator.breaks_references(installed, writes)?;
+                    part.halted = migrator.breaks_references(installed, writes)?.map(Halt::Failed);
                 }
-                Err(reason) => part.halted = Some(reason),
+                Err(halt) => part.halted = Some(halt),
             }
         }
         Ok(())

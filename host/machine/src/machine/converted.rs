@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use hostd_protocol::Revision;
 use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::Transition;
 use hostd_store::Writes;
 
 use super::effects::{Changed, ChangedKind, Changes, Effects, transition};
@@ -13,7 +14,7 @@ use super::{CallRecord, Replay};
 use crate::Fault;
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::migrations::commands::convert::{Converter, Halt, in_space};
-use crate::plugins::migrations::{Accounting, Moving};
+use crate::plugins::migrations::{Accounting, Moving, history};
 use crate::sandbox::Plugin;
 use crate::time::Moment;
 
@@ -41,7 +42,18 @@ impl Replay {
         let Some(old) = old.filter(|it| !next.reads_rows_of(&it.plugin)) else {
             return Ok(Ok(false));
         };
-        let Some(transition) = transition(&old.plugin, next) else {
+        let chain = (!next.has_steps_of(&old.plugin)).then(|| history::chain_between(&old.plugin, next));
+        let chain = match chain {
+            Some(None) => return Ok(Err("the version lacks a step that had run then".into())),
+            Some(Some(chain)) if !chain.is_idle() => Some(Arc::new(chain)),
+            _ => None,
+        };
+        let by_steps = chain.as_ref().map(|it| Transition {
+            old: old.plugin.schema(),
+            new: &it.schema,
+            from: Some(old.record.state_version),
+        });
+        let Some(transition) = by_steps.or_else(|| transition(&old.plugin, next)) else {
             let from = old.plugin.description().state_version;
             return Ok(Err(if described.migrates_state_versions.contains(&from) {
                 "the version migrates as a whole, so single rows cannot be converted".into()
@@ -64,13 +76,12 @@ impl Replay {
         let rewritten = tables.filter(|it| transition.converts_times(it)).collect();
         let accounting =
             Accounting::new(&moment, self.machine.state.system.dates, options, rewritten);
-        let moving = Moving::detached(old, next, accounting);
+        let moving = Moving::detached(old, next, accounting, chain);
         let mut migrator = self.machine.migrator(&moment);
         let mut converter = Converter::new(&mut migrator, old, &moving)?;
         match converted(&mut converter, (old, &moving), &record.effects) {
             Ok(changes) => record.effects.changes = changes,
-            Err(Halt::Failed(reason)) => return Ok(Err(format!("its conversion fails: {reason}"))),
-            Err(Halt::Fault(fault)) => return Err(fault),
+            Err(halt) => return Ok(Err(format!("its conversion fails: {}", halt.into_reason()?))),
         }
         Ok(Ok(true))
     }
@@ -84,7 +95,7 @@ fn converted(
 ) -> Result<Changes, Halt> {
     let (own, mut changes): (Changes, Changes) = (effects.changes.clone().into_iter())
         .partition(|(it, _)| it.plugin == old.name && it.kind == ChangedKind::Key);
-    let stays = |key: &[u8]| !moving.row.replaces(key) || old.plugin.schema().is_sequence(key);
+    let stays = |key: &[u8]| !moving.row.passes(key) || old.plugin.schema().is_sequence(key);
     for side in 0..2 {
         let stored = own.iter().map(|(it, values)| {
             let key = in_space(old.databases[it.database].space_of(&it.key), &it.key);
@@ -99,7 +110,9 @@ fn converted(
             let pairs = if stays(&place.key) {
                 vec![pair]
             } else {
-                converter.alone(place.database, &pair, &stored)?
+                let mut pairs = converter.alone(place.database, &pair, &stored)?;
+                pairs.extend((!moving.row.replaces(&place.key)).then_some(pair));
+                pairs
             };
             for (key, value) in pairs {
                 let place = Changed {

@@ -227,12 +227,11 @@ impl Replay {
             return Ok(Err(rejection));
         }
         let (mut steps, mut bytes) = (0, 0);
-        let state = &mut self.machine.state;
-        let id = state.catalogue.record(&name).map(|record| record.id);
-        self.conversion = id.and_then(|id| Conversion::of(state, id));
+        let id = self.machine.state.catalogue.record(&name).map(|record| record.id);
         if let Some(id) = id {
-            self.machine.migrator(&moment).take_samples(id);
+            self.machine.migrator(&moment).prepare_dry_run(id)?;
         }
+        self.conversion = id.and_then(|id| Conversion::of(&self.machine.state, id));
         // Each step stands for a log entry, and so has a turn of its own.
         let turns = std::mem::take(&mut self.machine.turns);
         while id.is_some_and(|id| self.machine.state.migrations.contains_key(&id)) {
@@ -288,7 +287,10 @@ impl Replay {
                     let before = before.plugin.description();
                     before.reads_state_versions.contains(&schema_version)
                 };
-                let way = if before.is_some_and(|before| reads(&before)) {
+                let chain = self.conversion.as_ref().and_then(|it| it.moving.chain.as_ref());
+                let mut pending = plugin.steps.all().iter().filter(|it| chain.is_some_and(|chain| chain.steps.contains(&it.name)));
+                let is_reversible = chain.is_some() && pending.all(|it| plugin.steps.why_final(it).is_none());
+                let way = if is_reversible || before.is_some_and(|before| reads(&before)) {
                     "a migration"
                 } else {
                     "a migration that cannot be undone,"

@@ -171,8 +171,7 @@ impl Replay {
         };
         match followed {
             Ok(()) => {}
-            Err(Halt::Failed(reason)) => return Ok(Err(reason)),
-            Err(Halt::Fault(fault)) => return Err(fault),
+            Err(halt) => return halt.into_reason().map(Err),
         }
         let state = &mut self.machine.state;
         if follows_rows {

@@ -181,6 +181,12 @@ impl Machine {
                 self.migrator(moment).skip_gate(id)?;
                 "migrating"
             }
+            Ok(Activation::Seed(version, chain, result)) => {
+                if let Err(rejection) = self.migrator(moment).run_with_seeds(*version, chain)? {
+                    return Ok(Err(rejection));
+                }
+                result
+            }
             Ok(Activation::Migrate(plan)) => {
                 self.migrator(moment).begin_migration(*plan)?;
                 self.engine.check_plugins(self.state.running_versions())?;

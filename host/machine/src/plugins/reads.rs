@@ -1,6 +1,6 @@
 //! Describes the plugins for `hostctl plugin list` and `show`, and says which of their calls of each other would fail.
 
-use hostd_protocol::migration::MigrationReport;
+use hostd_protocol::migration::{MigrationReport, RanStep};
 use hostd_protocol::{
     Access, CommandDescription, EVERYBODY, FailedMigration, Grant, MigrationInfo, PluginInfo,
     Policy, ROOT, VersionInfo, hex,
@@ -9,13 +9,14 @@ use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::catalogue::{Installed, Record};
 use super::migrations::{self, Phase};
-use super::writers;
+use super::migrations::history::History;
+use super::writers::{self, Takeover};
 use crate::Fault;
 use crate::access::policy::{self, Action};
 use crate::data::tables::indexes::Indexes;
 use crate::sandbox::Plugin;
 use crate::view::View;
-use hostd_protocol::cluster_version::VERSION_ACCOUNTING;
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_STEPS};
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, RejectionCode, TimeNs};
@@ -88,6 +89,15 @@ impl<'a> PluginsReader<'a> {
             .filter(|report| report.complete))
     }
 
+    /// The steps that have run on a plugin's data, the oldest first, with dates as their times.
+    pub fn steps(&self, plugin: &str) -> Result<Vec<RanStep>, Fault> {
+        let record = self.view.catalogue.record(plugin);
+        let history = record.map(|it| History::of(&self.view.layers, it.id));
+        let mut steps = history.transpose()?.unwrap_or_default().steps;
+        steps.iter_mut().for_each(|it| it.time = self.view.date(it.time));
+        Ok(steps)
+    }
+
     /// The calls that a plugin declares and that fail or may fail.
     pub fn call_warnings(&self, plugin: &str) -> Report {
         self.with_plugins(|plugins| plugins.warnings(plugin))
@@ -127,7 +137,7 @@ impl<'a> PluginsReader<'a> {
                     });
                 // A version that has to migrate the state, fill an index or check a reference runs beside the current one.
                 let runs_beside = if record.is_read_by(next, &self.view.usage) {
-                    has_new
+                    has_new || !plugin.has_steps_of(&installed.plugin)
                 } else {
                     next.migrates_state_versions.contains(&record.state_version)
                 };
@@ -149,35 +159,41 @@ impl<'a> PluginsReader<'a> {
     /// [`Self::check_upgrade`] without the calls between plugins.
     pub(crate) fn check_takeover(&self, plugin: &Plugin) -> Result<Report, Fault> {
         let next = plugin.description();
-        let migrates = self
-            .view
-            .catalogue
-            .record(&next.name)
-            .is_some_and(|record| {
-                !record.is_read_by(next, &self.view.usage)
-                    && next.migrates_state_versions.contains(&record.state_version)
-            });
-        let accounts = self.view.cluster_version() >= VERSION_ACCOUNTING;
+        let (view, record) = (self.view, self.view.catalogue.record(&next.name));
+        let migrates = record.is_some_and(|record| {
+            !record.is_read_by(next, &view.usage) && next.migrates_state_versions.contains(&record.state_version)
+        });
+        let has_history = |it: &&Record| view.cluster_version() >= VERSION_STEPS && it.usage(&view.usage).keys > 0;
+        let review = record.filter(has_history).map(|record| {
+            // Only a kept version can come back by a rollback. Its activation says whether it is one.
+            let reverts = record.keeps(&plugin.digest());
+            History::review((&view.layers, &view.catalogue), record, (plugin, migrates), reverts)
+        });
+        let review = review.transpose()?.unwrap_or_default();
+        if review.report.has(hostd_schema::Severity::Misreads) {
+            // Without the right steps, the differences of the tables mean nothing.
+            return Ok(review.report);
+        }
+        let (chain, accounts) = (review.chain.as_deref(), view.cluster_version() >= VERSION_ACCOUNTING);
         let check = |keep_old_values| {
             let mut options = UpgradeOptions::default();
             options.keep_old_values = keep_old_values;
-            writers::check(
-                &self.view.layers,
-                &self.view.catalogue,
-                plugin,
+            let takeover = Takeover {
+                next: plugin,
                 migrates,
-                accounts.then_some(options),
-                self.view.cluster_version(),
-            )
+                chain,
+                options: accounts.then_some(options),
+            };
+            writers::check(&view.layers, &view.catalogue, takeover, view.cluster_version())
         };
         // The operator has not chosen yet what becomes of removed values, so one way that works is enough.
         let mut report = check(true)?;
         if report.has(hostd_schema::Severity::Misreads) {
             report = check(false)?;
         }
-        report
-            .findings
-            .extend(self.view.bulk().endangered_by(plugin, migrates)?);
+        let endangered = view.bulk().endangered_by(plugin, migrates, chain)?;
+        report.findings.splice(0..0, review.report.findings);
+        report.findings.extend(endangered);
         report.findings.sort_by_key(|finding| finding.severity);
         Ok(report)
     }
@@ -201,7 +217,8 @@ impl<'a> PluginsReader<'a> {
         version: &Plugin,
         added: &str,
     ) -> Result<&'a Record, Rejection> {
-        let (record, other) = (&self.audited(plugin)?.record, version.description());
+        let installed = self.audited(plugin)?;
+        let (record, other) = (&installed.record, version.description());
         let problem = if other.name != plugin {
             format!("the file is the plugin '{}', not '{plugin}'", other.name)
         } else if !record.is_read_by(other, &self.view.usage) {
@@ -209,6 +226,8 @@ impl<'a> PluginsReader<'a> {
                 "version {} does not read state version {}; add the {added} to a version that does",
                 other.version, record.state_version
             )
+        } else if !version.needs_no_step_after(&installed.plugin) {
+            format!("version {} has other steps than the cluster has run; add the {added} to a version with the same", other.version)
         } else {
             return Ok(record);
         };

@@ -7,8 +7,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_LASTING_REMOVAL, VERSION_RELATIONS};
+use hostd_protocol::cluster_version::{VERSION_LASTING_REMOVAL, VERSION_RELATIONS, VERSION_STEPS};
 use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::steps::Chain;
 use hostd_schema::{
     COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
 };
@@ -91,13 +92,13 @@ pub(crate) fn note(
 
 /// Adds the row for the running version's shape of the table with this prefix.
 pub(crate) fn note_table(installed: &Installed, prefix: &[u8], writes: &mut Writes) {
-    for shape in installed
-        .plugin
-        .shapes()
-        .iter()
-        .filter(|it| it.prefix == prefix)
-    {
-        writes.insert(row_key(installed.id, shape), Some(shape.json.clone()));
+    note_shape((installed.id, &installed.plugin), prefix, writes);
+}
+
+/// The same for any version of the plugin with this id.
+pub(crate) fn note_shape((plugin, version): (u32, &Plugin), prefix: &[u8], writes: &mut Writes) {
+    for shape in version.shapes().iter().filter(|it| it.prefix == prefix) {
+        writes.insert(row_key(plugin, shape), Some(shape.json.clone()));
     }
 }
 
@@ -214,16 +215,33 @@ pub(crate) fn last_schema(
     Ok(Arc::new(kept.transpose()?.unwrap_or_default()))
 }
 
-/// Compares a version with the one that runs or ran last, and with all that have written rows that may still exist. `options` are
-/// those of a migration that accounts for the data.
+/// How a version is to take over.
+#[derive(Clone, Copy)]
+pub(crate) struct Takeover<'a> {
+    pub(crate) next: &'a Plugin,
+    /// Whether its conversions migrate the data.
+    pub(crate) migrates: bool,
+    /// The steps that do so instead.
+    pub(crate) chain: Option<&'a Chain>,
+    /// Those of a migration that accounts for the data.
+    pub(crate) options: Option<UpgradeOptions>,
+}
+
+impl<'a> Takeover<'a> {
+    /// The version's schema, with the conversions that would run.
+    pub(crate) fn schema(self) -> &'a Schema {
+        self.chain.map_or(self.next.schema(), |it| &it.schema)
+    }
+}
+
+/// Compares a version with the one that runs or ran last, and with all that have written rows that may still exist.
 pub(crate) fn check(
     layers: &Layers,
     catalogue: &Catalogue,
-    next: &Plugin,
-    migrates: bool,
-    options: Option<UpgradeOptions>,
+    takeover: Takeover<'_>,
     cluster_version: u32,
 ) -> Result<Report, Fault> {
+    let Takeover { next, migrates, chain, options } = takeover;
     let accounts = options.is_some();
     let name = &next.description().name;
     let Some(record) = catalogue.record(name) else {
@@ -243,10 +261,13 @@ pub(crate) fn check(
         removed: running.is_none().then_some(&*last),
         knows_defaults: cluster_version >= VERSION_RELATIONS,
         running: catalogue.schema(name).map(|schema| &**schema),
-        next: next.schema(),
+        knows_steps: cluster_version >= VERSION_STEPS,
+        chain,
+        next: takeover.schema(),
+        next_state_version: next.description().state_version,
         writers: &writers,
         state_version: record.state_version,
-        migrates,
+        migrates: migrates || chain.is_some(),
         accounts,
         erases: options.is_some_and(|options| !options.keep_old_values),
         // Older nodes know only this one, and a refusal is part of the state.
@@ -306,16 +327,29 @@ pub(crate) fn take_over(
             is_rewritten(&table.prefix())
                 || transition.is_some_and(|it| it.is_converted(&table.name))
         }
-        (None, job) => next.schema().conversions.iter().any(|one| {
+        (None, job) => transition.iter().flat_map(|it| &it.new.conversions).any(|one| {
             one.job.as_ref() == job.map(|job| &job.name)
                 && migrated_from.is_some_and(|version| one.converts(version))
         }),
     };
-    let mut writes = Writes::new();
+    let (mut writes, mut narrowed) = (Writes::new(), Vec::new());
     for (key, shape) in all(layers, record.id)? {
-        if is_converted(&shape) || !is_in_use(layers, record, &shape)? {
+        let prefix = Shape::prefix_of(&shape).unwrap_or_default();
+        let is_checked = migration.is_some_and(|(_, it)| it.row.passes(&prefix) && !it.row.replaces(&prefix));
+        let is_used = is_in_use(layers, record, &shape)?;
+        if is_checked || is_converted(&shape) || !is_used {
             writes.insert(key, None);
         }
+        if is_checked && is_used {
+            narrowed.push((prefix, shape.narrowed(next.schema())));
+        }
+    }
+    // Their rows are where they were, and have only such values as the next version reads.
+    for (prefix, shape) in narrowed {
+        let json = serde_json::to_vec(&shape).expect("a schema is JSON");
+        let digest = blake3::hash(&json);
+        let key = Table::Writer.key(&[&record.id.to_be_bytes(), &prefix, &digest.as_bytes()[..16]]);
+        writes.insert(key, Some(json.into()));
     }
     // A migration may have written to any that it replaces.
     for shape in next

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hostd_protocol::database::DATABASES_MAX;
 use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{PluginDescription, codec};
+use hostd_schema::steps::{STEPS_SECTION, Steps};
 use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
 };
@@ -104,6 +105,21 @@ fn converts_only_listed(exported: &str) -> bool {
     serde_json::from_str(exported).is_ok_and(|it: Document| it.converts_only_listed)
 }
 
+/// The steps in a valid component. Each raises the schema's version, by which cursors, imports and undos tell whether rows may
+/// have another meaning.
+fn steps(component: &[u8], exported: &str, schema: &mut Schema) -> Result<Steps, String> {
+    let mut sections = Parser::new(0).parse_all(component).flatten();
+    let section = sections.find_map(|payload| match payload {
+        Payload::CustomSection(it) if it.name() == STEPS_SECTION => Some(it.data()),
+        _ => None,
+    });
+    let section = section.ok_or("its steps were stripped from the file; build it again")?;
+    let steps = Steps::new(section, exported, schema)?;
+    let count = steps.names().count() as u32;
+    schema.state_version = schema.state_version.wrapping_add(count);
+    Ok(steps)
+}
+
 impl Engine {
     /// Validates and compiles a component. Further calls are free as long as the plugin is in use. If another thread
     /// compiles the component already, this waits for it: the log entry that activates a version can come before this
@@ -158,6 +174,8 @@ impl Engine {
         mark_secrets(&mut description, &schema);
         let declared = self.declarations(&built, &description)?;
         schema.declare_blocking(&declared.blocking);
+        let steps = imports.has("migrations").then(|| steps(file, &declared.schema, &mut schema));
+        let steps = steps.transpose().map_err(PluginError::Schema)?;
 
         let (schema, exported) = (Arc::new(schema), &declared.schema);
         let has_zone = schema
@@ -178,6 +196,7 @@ impl Engine {
                     .with_tables(&schema)
                     .map_err(PluginError::Schema)?,
             ),
+            steps: Arc::new(steps.unwrap_or_default()),
             layouts: Arc::new(Layouts::new(&schema)),
             has_host_tables: has_host_tables(imports),
             converts_only_listed: converts_only_listed(exported),

@@ -7,6 +7,7 @@ use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::{
     VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET, VERSION_TIMESTAMPS, VERSION_TRIGGERS,
 };
+use hostd_schema::steps::Steps;
 use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
 };
@@ -32,6 +33,8 @@ pub struct Plugin {
     pub(crate) invariants: Result<Vec<Invariant>, PluginError>,
     /// No cluster version refuses wrong ones. The tools that build or check a plugin do.
     pub(crate) ownership: Result<Vec<Ownership>, PluginError>,
+    /// The named steps of its migrations.
+    pub(crate) steps: Arc<Steps>,
     pub(super) layouts: Arc<Layouts>,
     /// Whether it imports `tables` or `indexes`, so that the host keeps its indexes.
     pub(crate) has_host_tables: bool,
@@ -82,6 +85,11 @@ impl Plugin {
     /// What is wrong with the schema that it exports. Clusters that read schemas refuse it then.
     pub fn schema_problem(&self) -> Option<&PluginError> {
         self.schema_problem.as_ref()
+    }
+
+    /// The named steps of its migrations.
+    pub fn steps(&self) -> &Steps {
+        &self.steps
     }
 
     /// Its invariants, in their declared order.

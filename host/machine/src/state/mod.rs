@@ -178,7 +178,7 @@ impl State {
                 Some(plugins) => plugins,
                 None => Arc::new(Catalogue::load(engine, &layers, &limits)?),
             },
-            migrations: Arc::new(migrations::load(engine, &layers)?),
+            migrations: Arc::new(migrations::load(engine, &layers, &catalogue)?),
             kept: Arc::new(KeptRows::load(&layers)?),
             erasure: Arc::new(Rounds::load(&layers)?),
             policy: Arc::new(System::policy(&layers)?),

@@ -24,6 +24,10 @@ impl<'a> Upgrade<'a> {
             );
             report.add(Severity::Warning, leftover.place, &change, "");
         }
+        // A chain has its own findings.
+        if self.chain.is_some() {
+            return;
+        }
         for table in &transition.old.tables {
             let own: Vec<_> = transition
                 .conversions()

@@ -51,14 +51,31 @@ impl Difference {
     }
 
     /// Whether it matters only for values that lack a field whose old type has a default.
-    pub(super) fn is_of_default(&self) -> bool {
+    pub(crate) fn is_of_default(&self) -> bool {
         matches!(
             self,
             Self::DefaultChanged | Self::DefaultRemoved | Self::DefaultNowAbsent
         )
     }
 
-    pub(super) fn describe(&self) -> String {
+    /// Whether the new type has the same encoding and fewer values, so that the stored values decide whether it reads them.
+    pub(crate) fn narrows(&self) -> bool {
+        let is_integer = |name: &str| {
+            let bits = name.strip_prefix(['u', 'i']);
+            bits.is_some_and(|it| ["8", "16", "32", "64"].contains(&it))
+        };
+        match self {
+            Self::Retyped { old, new } => {
+                (is_integer(old) && is_integer(new)) || (old == "f64" && new == "f32")
+            }
+            _ => matches!(
+                self,
+                Self::RequiredFieldAdded | Self::NowRequired | Self::VariantRemoved(_)
+            ),
+        }
+    }
+
+    pub(crate) fn describe(&self) -> String {
         match self {
             Self::OptionalFieldAdded => "is new, and optional".into(),
             Self::RequiredFieldAdded => "is new, and not optional".into(),

@@ -5,6 +5,7 @@ mod calls;
 mod conversions;
 mod defaults;
 mod difference;
+mod once;
 mod stored;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -13,9 +14,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::steps::Chain;
 use crate::{Language, Schema};
 use callers::Callers;
 pub use calls::Plugins;
+pub use once::{Declarations, Once, Past};
 pub(crate) use difference::{Difference, tagged_differences};
 pub(crate) use difference::name as type_name;
 
@@ -49,6 +52,12 @@ pub struct Upgrade<'a> {
     pub erases: bool,
     /// Whether the advice may name defaults: from cluster version 14 on.
     pub knows_defaults: bool,
+    /// Whether the advice may name steps: from cluster version 16 on.
+    pub knows_steps: bool,
+    /// The steps that migrate the data, if any may. `next` is its schema then, and `migrates` is true.
+    pub chain: Option<&'a Chain>,
+    /// The schema version that the next version declares. That of its schema also counts its steps.
+    pub next_state_version: u32,
     /// The language of the advice.
     pub language: Language,
 }

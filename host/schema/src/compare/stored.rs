@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::defaults::{compare_defaults, defaulted};
 use super::difference::{Difference, Encoding, differences, name};
 use super::{Report, Severity, Upgrade};
+use crate::steps::Work;
 use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, Variant, paths};
 
 impl Upgrade<'_> {
@@ -153,9 +154,17 @@ impl Upgrade<'_> {
             if self.is_converted_time(types.table, (place, &path), &difference, report) {
                 continue;
             }
+            let both = self.chain.zip(types.table);
+            let is_checked = both.is_some_and(|it| it.0.work_of(&it.1.name) == Work::Read);
             let (severity, advice) = match misread(&difference, self.language) {
                 // A version with a default has written the field.
                 _ if difference.is_of_default() => continue,
+                _ if is_checked && difference.narrows() => {
+                    let change = format!("{}; each row is checked for that", difference.describe());
+                    let place = format!("{place}, field {path}");
+                    report.add(Severity::Safe, place, &change, "");
+                    continue;
+                }
                 Some(first)
                     if self.knows_defaults && difference == Difference::RequiredFieldAdded =>
                 {
@@ -239,13 +248,22 @@ impl Upgrade<'_> {
 
     fn migration_advice(&self, kind: &str, name: &str) -> String {
         let function = self.language.add_conversion(kind, name);
-        if self.migrates {
+        if self.migrates && self.chain.is_none() {
             return function;
         }
-        format!(
-            "{} and {function}",
-            self.language.raise_state_version(self.state_version)
-        )
+        let raise = self.language.raise_state_version(self.state_version);
+        match (kind, self.chain) {
+            _ if !self.knows_steps => format!("{raise} and {function}"),
+            ("table", Some(_)) => "write a step with `hostctl migration new NAME`".into(),
+            ("table", None) => format!(
+                "write a step with `hostctl migration new NAME --from {}`",
+                self.next.name
+            ),
+            _ => {
+                let from = self.language.from_versions(self.state_version);
+                format!("{raise} and {function}, with {from}")
+            }
+        }
     }
 
     /// Reports a difference in a table's rows as safe if hostd converts it by itself. Returns whether it does.
@@ -314,7 +332,7 @@ impl Upgrade<'_> {
     /// Compares the types that maps, cells and lists may hold. hostd does not know whether they do, so the author can vouch
     /// for a change with a new state version.
     fn undeclared_collections(&self, running: &Schema, report: &mut Report) {
-        if !self.has_other_rows || self.next.state_version != self.state_version {
+        if !self.has_other_rows || self.next_state_version != self.state_version {
             return;
         }
         let (present, next) = (self.state_version, self.state_version.saturating_add(1));

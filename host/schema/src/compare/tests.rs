@@ -53,6 +53,9 @@ pub(crate) fn upgrade<'a>(
         accounts: true,
         erases: false,
         knows_defaults: false,
+        knows_steps: false,
+        chain: None,
+        next_state_version: next.state_version,
         removed: None,
         language: crate::Language::Rust,
     }

@@ -10,13 +10,16 @@ use super::rewrite::timestamp_of;
 use super::wipes::{Values, Wipe};
 use super::{Pair, Transition};
 use crate::paths::{self, Found};
-use crate::{Dates, Language, Schema, Table, Type, decimal, value};
+use crate::{Dates, Schema, Table, Type, decimal, value};
 
 /// The most fields that are counted singly in one table. Recursive types can have any number of paths.
 const FIELDS_MAX: usize = 2_048;
 
 /// The most losses that a refusal names. The report has all.
 const NAMED_MAX: usize = 8;
+
+/// Gives the words with which an author declares the loss of these places.
+type Declaration<'a> = &'a dyn Fn(&[String]) -> String;
 
 /// All that is counted during a migration.
 #[derive(Clone, Debug, Default)]
@@ -429,7 +432,7 @@ impl Transition<'_> {
     pub fn incomplete_rename(
         self,
         Ledger { report, wipes }: &Ledger,
-        language: Language,
+        declaration: Declaration<'_>,
     ) -> Option<String> {
         let mut converted = report
             .tables
@@ -462,13 +465,13 @@ impl Transition<'_> {
                 "the migration would remove {} values of {name}.{path}, and {result}. If that is a \
                  rename, copy the value; otherwise declare the removal with {}, or upgrade with --allow-breaking",
                 field.removed,
-                language.drops(&[format!("{name}.{path}")])
+                declaration(&[format!("{name}.{path}")])
             ))
         })
     }
 
     /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.
-    pub fn refusal(self, Ledger { report, wipes }: &Ledger, language: Language) -> Option<String> {
+    pub fn refusal(self, Ledger { report, wipes }: &Ledger, declaration: Declaration<'_>) -> Option<String> {
         let is_loss = |counts: &Counts| counts.lost > 0 && !counts.declared;
         let (mut places, mut losses) = (Vec::new(), Vec::new());
         for (name, table) in &report.tables {
@@ -521,7 +524,7 @@ impl Transition<'_> {
                 "the migration would lose {}. Correct it; if the loss is intended, declare it with {}, or upgrade with \
                  --allow-data-loss",
                 losses.join("; "),
-                language.drops(&places)
+                declaration(&places)
             )
         })
     }

@@ -266,7 +266,7 @@ impl<'a> Transition<'a> {
     /// The id that a new table's sequence must have reached, given the key of its last row. `None` if its ids are those of
     /// one old table, whose sequence it gets.
     pub fn last_id(self, report: &MigrationReport, last_key: &[u8]) -> Option<i64> {
-        let (table, mut primary) = self.new.table_of(last_key)?;
+        let (table, id) = self.new.id_of(last_key)?;
         let rows = report.tables.get(&table.name)?.rows.after;
         let sources = report
             .tables
@@ -278,10 +278,18 @@ impl<'a> Transition<'a> {
         {
             return None;
         }
+        Some(id)
+    }
+}
+
+impl Schema {
+    /// The table of a row, and its key if that is an id that a sequence could give out.
+    pub fn id_of(&self, key: &[u8]) -> Option<(&Table, i64)> {
+        let (table, mut primary) = self.table_of(key)?;
         let [name] = &table.key[..] else { return None };
-        let ty = self.new.resolve(&self.new.field(table, name)?.ty);
+        let ty = self.resolve(&self.field(table, name)?.ty);
         ty.integers()?;
         let id = value::integer(ty, &key::take(ty, &mut primary).ok()?).ok()?;
-        i64::try_from(id).ok().filter(|id| *id > 0)
+        Some((table, i64::try_from(id).ok().filter(|id| *id > 0)?))
     }
 }

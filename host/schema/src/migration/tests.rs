@@ -77,7 +77,7 @@ fn refusal(fields: &Value, read: &Value, rows: &Value) -> String {
     );
     let transition = migration(old, new);
     transition
-        .refusal(&report(transition, rows), Language::Go)
+        .refusal(&report(transition, rows), &|it| Language::Go.drops(it))
         .unwrap_or_default()
 }
 
@@ -260,7 +260,7 @@ fn a_rename_that_does_not_copy_its_values_is_named() {
     let transition = migration(old, new);
     let said = |mobile: &str| {
         let rows = json!([[{"id": 1, "phone": "555"}, {"id": 1, "mobile": mobile}]]);
-        transition.incomplete_rename(&report(transition, &rows), Language::Go)
+        transition.incomplete_rename(&report(transition, &rows), &|it| Language::Go.drops(it))
     };
     assert_eq!([said("555"), said("+1 555")], [None, None]);
     assert!(
@@ -282,7 +282,7 @@ fn a_rename_that_makes_one_value_of_different_ones_is_named() {
         let rows = (0..2).map(|id| json!([{"id": id, "price": prices[id]}, {"id": id, "cents": cents[id], "currency": "EUR"}]));
         report(transition, &rows.collect())
     };
-    let said = |ledger: &Ledger| transition.incomplete_rename(ledger, Language::Go);
+    let said = |ledger: &Ledger| transition.incomplete_rename(ledger, &|it| Language::Go.drops(it));
     assert_eq!(said(&ledger(["4,99", "5,10"], [499, 510])), None);
     assert_eq!(said(&ledger(["4,99", "4,99"], [499, 499])), None);
     let mut wiped = ledger(["4,99", "5,10"], [-1, -1]);
@@ -328,7 +328,7 @@ fn refusal_of(case: &Value) -> String {
     let rows = ids.map(|id| json!([{"id": id, "v": case[1][id]}, {"id": id, name: case[4][id]}]));
     let ledger = report(transition, &rows.collect());
     transition
-        .refusal(&ledger, Language::Go)
+        .refusal(&ledger, &|it| Language::Go.drops(it))
         .unwrap_or_default()
 }
 

@@ -2,6 +2,7 @@
 
 use hostd_protocol::rows::bulk::{Kept, Kind};
 use hostd_protocol::{TimeNs, database};
+use hostd_schema::steps::{Chain, Work};
 use hostd_schema::{Finding, Layout, Severity};
 
 use super::{Form, KeptTable};
@@ -61,6 +62,7 @@ impl BulkReader<'_> {
         &self,
         next: &Plugin,
         migrates: bool,
+        chain: Option<&Chain>,
     ) -> Result<Vec<Finding>, Fault> {
         let (name, mut findings) = (&next.description().name, Vec::new());
         let Some(record) = self.view.catalogue.record(name) else {
@@ -79,6 +81,7 @@ impl BulkReader<'_> {
             let is_spared = is_partial && converted.all(|it| *it != table.name);
             (next.layouts().named(&table.name)).is_none_or(|it| form_of(next, it) != table.form)
                 || next.description().state_version != record.state_version && !is_spared
+                || chain.is_some_and(|it| it.work_of(&table.name) > Work::Read)
         };
         for entry in self.view.kept.entries.values() {
             if entry.plugin != record.id

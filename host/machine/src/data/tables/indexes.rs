@@ -26,6 +26,8 @@ pub(crate) type Prefix = [u8; 5];
 pub(crate) struct Indexes<'a> {
     schema: &'a Schema,
     all: Vec<(&'a hostd_schema::Table, &'a Index)>,
+    /// The layouts of another version, which has made the entries of the stored rows.
+    stored_layouts: Option<&'a Layouts>,
 }
 
 impl<'a> Indexes<'a> {
@@ -34,7 +36,17 @@ impl<'a> Indexes<'a> {
         let of_table =
             |table: &'a hostd_schema::Table| table.indexes.iter().map(move |index| (table, index));
         let all = schema.tables.iter().flat_map(of_table).collect();
-        Self { schema, all }
+        Self {
+            schema,
+            all,
+            stored_layouts: None,
+        }
+    }
+
+    /// The same indexes, for writes to stored rows that only another version can read.
+    pub(crate) fn reading_stored_rows_with(mut self, layouts: &'a Layouts) -> Self {
+        self.stored_layouts = Some(layouts);
+        self
     }
 
     /// Those that have other prefixes.
@@ -122,14 +134,18 @@ impl<'a> Indexes<'a> {
                 let in_space = |entry: &[u8]| Key::from(&[&space, entry].concat()[..]);
                 // An entry may be missing or another row's while the index is filled.
                 let mut counted = None;
-                for old in before.iter().flat_map(|row| keys(row)).flatten() {
+                let stored = self.stored_layouts.and_then(|it| it.of_key(&order.prefix));
+                let stored = stored.unwrap_or((layout, order));
+                let old_keys = |row| stored.0.index_keys(stored.1, primary, row);
+                for old in before.as_deref().into_iter().flat_map(old_keys).flatten() {
                     let old = in_space(&old);
                     if layers.get(&old)?.is_some_and(|row| *row.value == *primary) {
                         entries.insert(old, None);
                         counted = before.as_deref();
                     }
                 }
-                for (row, times) in [(counted, -1), (write.as_deref(), 1)] {
+                let rows = [(counted, stored, -1), (write.as_deref(), (layout, order), 1)];
+                for (row, (layout, order), times) in rows {
                     if let Some(row) = row.filter(|row| {
                         order.depth.is_some() && layout.split(row, &mut fields).is_ok()
                     }) {

@@ -16,7 +16,7 @@ use crate::Fault;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::outbox::pending::Pending;
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::Migration;
+use crate::plugins::migrations::{Migration, patch};
 use crate::sandbox::output::Level;
 use crate::sandbox::{
     Blueprint, CommandTime, Instance, InstancePool, Message, Plugin, QueryInstances,
@@ -87,7 +87,11 @@ impl AuditsReader<'_> {
         })?;
         let mut record = installed.record.clone();
         record.set_databases(moving.row.databases_after(&installed.databases, 0));
-        let audit = self.audit_as(record, Arc::clone(&moving.plugin));
+        let mut audit = self.audit_as(record, Arc::clone(&moving.plugin));
+        // If the patch cannot be made, the migration fails for that when it takes over.
+        if let (Some(layers), Ok(Ok(patch))) = (&mut audit.layers, patch::writes(&self.view.layers, installed, moving)) {
+            layers.callers.extend((!patch.is_empty()).then_some(patch));
+        }
         Ok(audit.sampling_unconverted(&installed.plugin, &moving.row))
     }
 
@@ -161,7 +165,7 @@ impl Audit {
                 && new
                     .table
                     .as_ref()
-                    .is_some_and(|it| !migration.replaces(&table_prefix(it)))
+                    .is_some_and(|it| !migration.passes(&table_prefix(it)))
                 && old
                     .invariants()
                     .iter()
@@ -263,6 +267,15 @@ impl Audit {
             rows.push((key, ByteBuf::from(row)));
             true
         })?;
+        // The patch of a migration lies on top of the stored rows.
+        for (key, row) in self.layers.iter().flat_map(|it| &it.callers).flatten() {
+            let is_in_step = |key: &&[u8]| **key >= *from && rest.as_deref().is_none_or(|rest| *key < rest);
+            if let Some(key) = key.strip_prefix(&prefix[..]).filter(is_in_step) {
+                let at = rows.partition_point(|it| *it.0 < *key);
+                let end = at + usize::from(rows.get(at).is_some_and(|it| it.0 == key));
+                rows.splice(at..end, row.iter().map(|it| (key.to_vec(), ByteBuf::from(&it[..]))));
+            }
+        }
         let is_secret = has_secret_key(&self.installed, layout);
         let mut fuel = 0;
         for (key, row) in rows {

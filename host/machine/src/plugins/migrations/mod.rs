@@ -3,6 +3,8 @@
 //! Except for `commands`, it must not know: how a state is migrated.
 
 pub(crate) mod commands;
+pub(crate) mod history;
+pub(crate) mod patch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -10,11 +12,12 @@ use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::steps::{Chain, Direction, Work};
 use hostd_schema::{Job, Ledger, Transition, table_prefix};
-use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode_with};
+use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
 use serde::{Deserialize, Serialize};
 
-use super::catalogue::{Installed, Record, compile};
+use super::catalogue::{Catalogue, Installed, Record, compile};
 use crate::Fault;
 use crate::data::keyspace::databases::{Database, Moved};
 use crate::data::keyspace::placement::prefixes_of;
@@ -54,6 +57,20 @@ pub(crate) struct Migration {
     /// In which database the check of references is, and where, once it has begun. It is stored with `gate`.
     #[serde(skip)]
     pub(crate) references: Option<(usize, Progress)>,
+    /// `None` unless it runs a chain of steps. It follows all other fields in the row.
+    #[serde(skip)]
+    pub(crate) stepping: Option<Stepping>,
+}
+
+/// How a migration runs its chain of steps. The chain itself follows from the two versions.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Stepping {
+    /// Whether it changes tables by a [patch], and copies none.
+    pub(crate) patches: bool,
+    /// The prefixes of the tables whose rows it passes, although they stay where they are.
+    pub(crate) in_place: BTreeSet<Vec<u8>>,
+    /// How often a write has made it begin again.
+    pub(crate) restarts: u8,
 }
 
 /// What a migration replaces, if all other keys stay where they are.
@@ -70,13 +87,17 @@ impl Partial {
     pub(crate) fn of(installed: &Installed, moving: &Moving) -> Option<Self> {
         match moving.row.phase {
             Phase::Rewrite => {}
-            Phase::Keys if moving.plugin.converts_only_listed => {}
+            Phase::Keys if moving.plugin.converts_only_listed || moving.chain.is_some() => {}
             _ => return None,
         }
         let transition = moving.transition(installed);
         let mut tables: Vec<_> = moving.row.accounting.as_ref()?.rewritten.iter().collect();
         let mut prefixes = BTreeSet::new();
-        let conversions = transition.new.conversions.iter();
+        if let Some(chain) = &moving.chain {
+            let least = if moving.row.patches() { Work::Copy } else { Work::Patch };
+            tables.extend(chain.work.iter().filter(|it| *it.1 >= least).map(|it| it.0));
+        }
+        let conversions = transition.new.conversions.iter().filter(|_| moving.chain.is_none());
         for one in conversions.filter(|it| transition.from.is_some_and(|from| it.converts(from))) {
             // A table that is joined and goes on is only read.
             let old = one.table.iter().chain(&one.tables);
@@ -221,6 +242,16 @@ impl Migration {
         }
     }
 
+    /// Whether it reads a key, or a table with this prefix.
+    pub(crate) fn passes(&self, key: &[u8]) -> bool {
+        let mut in_place = self.stepping.iter().flat_map(|it| &it.in_place);
+        self.replaces(key) || in_place.any(|it| key.starts_with(it))
+    }
+
+    pub(crate) fn patches(&self) -> bool {
+        self.stepping.as_ref().is_some_and(|it| it.patches)
+    }
+
     /// The new key spaces, by database.
     pub(crate) fn spaces(&self) -> impl Iterator<Item = u32> {
         std::iter::once(self.space).chain(self.others.spaces.iter().copied())
@@ -264,7 +295,9 @@ impl Migration {
         if let Some(accounting) = &self.accounting {
             let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some())
                 .then_some((self.gate, &self.partial, &self.references));
-            return encode_with(&(self, &self.others, accounting), rest.as_ref());
+            let mut row = encode_with(&(self, &self.others, accounting), rest.as_ref());
+            row.extend(self.stepping.iter().flat_map(encode));
+            return row;
         }
         let others = Some(&self.others).filter(|others| !others.spaces.is_empty());
         encode_with(self, others)
@@ -276,9 +309,12 @@ impl Migration {
             (migration.others, rest) = decode_first(rest)?;
         }
         if !rest.is_empty() {
-            let (accounting, rest) = decode_with(rest)?;
+            let accounting;
+            (accounting, rest) = decode_first(rest)?;
             migration.accounting = Some(accounting);
-            (migration.gate, migration.partial, migration.references) = rest.unwrap_or_default();
+        }
+        if !rest.is_empty() {
+            ((migration.gate, migration.partial, migration.references), migration.stepping) = decode_with(rest)?;
         }
         Ok(migration)
     }
@@ -303,11 +339,13 @@ pub(crate) enum Phase {
 pub(crate) struct Moving {
     pub(crate) row: Migration,
     pub(crate) plugin: Arc<Plugin>,
+    /// The steps that it runs or takes back.
+    pub(crate) chain: Option<Arc<Chain>>,
 }
 
 impl Moving {
     /// A migration key by key that is not part of the state. It only converts the rows that it is given.
-    pub(crate) fn detached(old: &Installed, next: &Arc<Plugin>, accounting: Accounting) -> Self {
+    pub(crate) fn detached(old: &Installed, next: &Arc<Plugin>, accounting: Accounting, chain: Option<Arc<Chain>>) -> Self {
         // No key space has this number, under which the instance is kept.
         let space = u32::MAX;
         let row = Migration {
@@ -327,11 +365,39 @@ impl Moving {
             gate: None,
             partial: None,
             references: None,
+            stepping: chain.as_ref().map(|_| Stepping::default()),
         };
         let plugin = Arc::clone(next);
-        let mut moving = Self { row, plugin };
-        moving.row.partial = Partial::of(old, &moving);
+        let mut moving = Self { row, plugin, chain };
+        moving.choose_tables(old);
         moving
+    }
+
+    /// Decides, when it begins, which tables it replaces and which it only reads.
+    fn choose_tables(&mut self, installed: &Installed) {
+        self.row.partial = Partial::of(installed, self);
+        let tables = self.chain.iter().flat_map(|it| it.work.keys());
+        let in_place = tables.map(|it| table_prefix(it)).filter(|it| !self.row.replaces(it));
+        let in_place = in_place.collect();
+        if let Some(stepping) = &mut self.row.stepping {
+            stepping.in_place = in_place;
+        }
+    }
+
+    /// Whether it may change rows of a table.
+    pub(crate) fn changes(&self, table: &hostd_schema::Table) -> bool {
+        let work = self.chain.as_ref().map(|it| it.work_of(&table.name));
+        self.row.replaces(&table.prefix()) || work == Some(Work::Patch)
+    }
+
+    /// Whether it takes steps back.
+    pub(crate) fn is_reverse(&self) -> bool {
+        (self.chain.as_ref()).is_some_and(|it| it.direction == Direction::Down)
+    }
+
+    /// The version whose code converts the rows. Only the one that runs has the steps that a rollback takes back.
+    pub(crate) fn code<'a>(&'a self, installed: &'a Installed) -> &'a Arc<Plugin> {
+        if self.is_reverse() { &installed.plugin } else { &self.plugin }
     }
 
     /// The way to its version from the one that runs.
@@ -339,7 +405,7 @@ impl Moving {
         let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);
         Transition {
             old: installed.plugin.schema(),
-            new: self.plugin.schema(),
+            new: self.chain.as_ref().map_or(self.plugin.schema(), |it| &it.schema),
             from: runs_code.then_some(installed.record.state_version),
         }
     }
@@ -352,6 +418,7 @@ pub(crate) struct Plan {
     pub(crate) phase: Phase,
     pub(crate) accounting: Option<Accounting>,
     pub(crate) checks_invariants: bool,
+    pub(crate) steps: Option<(Arc<Chain>, Stepping)>,
     pub(crate) principal: String,
 }
 
@@ -369,7 +436,7 @@ impl Deref for Migrations {
 
 /// Loads what the state has.
 #[hostd_planted::site("migrate-twice")]
-pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault> {
+pub(crate) fn load(engine: &Engine, layers: &Layers, catalogue: &Catalogue) -> Result<Migrations, Fault> {
     let mut migrations = BTreeMap::new();
     for item in layers.table(Table::Migration)? {
         let (key, row) = item?;
@@ -378,7 +445,13 @@ pub(crate) fn load(engine: &Engine, layers: &Layers) -> Result<Migrations, Fault
             .ok_or_else(|| Fault::Corrupt("migration row".into()))?;
         let row = Migration::from_row(&row.value)?;
         let plugin = compile(engine, layers, &row.to)?;
-        migrations.insert(u32::from_be_bytes(*id), Moving { row, plugin });
+        let id = u32::from_be_bytes(*id);
+        let chain = row.stepping.as_ref().map(|_| {
+            let chain = catalogue.by_id(id).and_then(|it| history::chain_between(&it.plugin, &plugin));
+            chain.map(Arc::new).ok_or_else(|| Fault::Corrupt("a migration without its steps".into()))
+        });
+        let chain = chain.transpose()?;
+        migrations.insert(id, Moving { row, plugin, chain });
     }
     Ok(Migrations(migrations))
 }

@@ -350,7 +350,7 @@ impl<'a> Bulk<'a> {
         installed: &Installed,
         moving: &Moving,
     ) -> Result<(), Fault> {
-        let is_converted = |it: &KeptTable| moving.row.replaces(it.layout(installed).prefix());
+        let is_converted = |it: &KeptTable| moving.changes(it.layout(installed).table());
         let kept = Arc::clone(self.kept);
         for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {
             if entry.tables.iter().any(is_converted) {

@@ -231,6 +231,16 @@ impl Check<'_> {
         Ok(children)
     }
 
+    /// As [`Self::children`], for the stored rows and without fuel.
+    pub(crate) fn stored_children(&self, link: &Link, parent: &[u8], count_max: usize) -> Result<Vec<Value>, Fault> {
+        let mut fuel = u64::MAX;
+        match self.children(link, parent, &Writes::new(), &mut fuel, count_max) {
+            Ok(children) => Ok(children),
+            Err(Stop::Fault(fault)) => Err(fault),
+            Err(stop) => unreachable!("only a lack of fuel stops a scan: {stop:?}"),
+        }
+    }
+
     fn links_at<'k>(&self, key: &'k [u8]) -> impl Iterator<Item = (&Link, End, &'k [u8])> {
         links_at(self.layouts, self.space_of, key).filter(|(link, ..)| (self.is_wanted)(link))
     }

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::{
     VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA,
-    VERSION_VERDICTS,
+    VERSION_STEPS, VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
+use hostd_schema::steps::Chain;
 use hostd_schema::{Language, table_prefix};
 use hostd_store::{Table, Writes};
 
@@ -21,7 +22,9 @@ use crate::data::keyspace::databases::Database;
 use crate::data::settings;
 use crate::logins::Logins;
 use crate::plugins::migrations::{Migrations, Phase, Plan};
+use crate::plugins::migrations::history::{History, Review};
 use crate::plugins::uploads;
+use crate::plugins::writers::Takeover;
 use crate::sandbox::{CompileError, Engine, LogInstances, Plugin};
 use crate::sites;
 use crate::state::backoffs::Backoffs;
@@ -36,6 +39,8 @@ pub(crate) enum Activation {
     /// The migration of the plugin with this id no longer waits for a verdict.
     SkipGate(u32),
     Migrate(Box<Plan>),
+    /// The plugin has no data. The version takes over with the seed rows of the chain, and then the reply has this result.
+    Seed(Box<(Record, Arc<Plugin>, String)>, Arc<Chain>, &'static str),
 }
 
 impl Catalogue {
@@ -158,8 +163,7 @@ impl<'a> Plugins<'a> {
                 return Ok(Err(OverLimit::Plugins(self.cx.limits.plugins_max).into()));
             }
             let record = Record::new(self.cx.next_number(), description.state_version);
-            self.run_version(record, plugin, principal)?;
-            return Ok(Ok(Activation::Done("installed")));
+            return self.take_over((record, plugin, principal), "installed").map(Ok);
         };
         let digest = plugin.digest();
         if let Some(moving) = self.migrations.get(&record.id) {
@@ -199,7 +203,6 @@ impl<'a> Plugins<'a> {
         plugin: Arc<Plugin>,
         options: UpgradeOptions,
     ) -> Result<Result<Activation, Rejection>, Fault> {
-        let accounts = self.cx.cluster_version >= VERSION_ACCOUNTING;
         let description = plugin.description();
         let (name, present) = (&description.name, record.state_version);
         let reads = record.is_read_by(description, self.cx.usage());
@@ -208,30 +211,31 @@ impl<'a> Plugins<'a> {
             let message = format!(
                 "the state of '{name}' has version {present}, which {name} {} can neither read nor migrate from; {}",
                 description.version,
-                instead_of(
-                    &record,
-                    &plugin,
-                    if accounts {
-                        plugin.language()
-                    } else {
-                        Language::Rust
-                    }
-                )
+                instead_of(&record, &plugin, self.cx.cluster_version)
             );
             return refuse(RejectionCode::Rejected(UNREADABLE_STATE.into()), message);
         }
-        let accounting = match self.plan_accounting(&record, (&plugin, !reads), options)? {
+        let incompatible = |reason| refuse(RejectionCode::Rejected("incompatible_schema".into()), reason);
+        let Review { chain, report } = self.review(&record, (&plugin, !reads), options.reverts)?;
+        if let Some(reason) = schemas::refusal(&plugin, &report) {
+            return incompatible(reason);
+        }
+        let mut takeover = Takeover {
+            next: &plugin,
+            migrates: !reads,
+            chain: chain.as_deref(),
+            options: Some(options),
+        };
+        let accounting = match self.plan_accounting(&record, takeover)? {
             Ok(accounting) => accounting,
             Err(reason) => return refuse(RejectionCode::Rejected("removed_values".into()), reason),
         };
-        if let Some(reason) =
-            self.misreads(&plugin, !reads, accounting.as_ref().map(|it| it.options))?
-        {
-            return refuse(
-                RejectionCode::Rejected("incompatible_schema".into()),
-                reason,
-            );
+        takeover.options = accounting.as_ref().map(|it| it.options);
+        if let Some(reason) = self.misreads(takeover)? {
+            return incompatible(reason);
         }
+        let stepping = chain.as_ref().map(|it| self.plan_steps(&record, (&plugin, it), accounting.as_ref()));
+        let steps = chain.zip(stepping.transpose()?.flatten());
         let checks = reads && self.adds_references(&record, &plugin)?;
         let fills = checks || reads && self.lacks_indexes(&record, &plugin)?;
         let mut rewrites = false;
@@ -240,6 +244,7 @@ impl<'a> Plugins<'a> {
             rewrites |= fills || record.has_rows(self.cx.layers, &table_prefix(table))?;
         }
         let phase = match (reads, description.migrates_by_key) {
+            _ if steps.is_some() => Phase::Keys,
             (false, true) => Phase::Keys,
             (false, false) => Phase::Copy,
             (true, _) if rewrites => Phase::Rewrite,
@@ -250,13 +255,13 @@ impl<'a> Plugins<'a> {
                     Some(_) if record.keeps(&plugin.digest()) => "rolled back",
                     Some(_) => "upgraded",
                 };
-                self.switch_schema(&record, &plugin, None)?;
-                self.run_version(record, plugin, principal)?;
-                return Ok(Ok(Activation::Done(what)));
+                return self.take_over((record, plugin, principal), what).map(Ok);
             }
         };
         if record.active.is_none() {
-            let work = if rewrites {
+            let work = if steps.is_some() {
+                "has new steps, which run"
+            } else if rewrites {
                 "finds old values, which are erased"
             } else if checks {
                 "has new references, which are checked"
@@ -266,10 +271,7 @@ impl<'a> Plugins<'a> {
             let message = format!(
                 "this version of '{name}' {work} only for a plugin that runs: install the version that ran last, then upgrade"
             );
-            return refuse(
-                RejectionCode::Rejected("incompatible_schema".into()),
-                message,
-            );
+            return incompatible(message);
         }
         // New indexes change no row.
         let checks_invariants = self.cx.cluster_version >= VERSION_VERDICTS
@@ -282,9 +284,28 @@ impl<'a> Plugins<'a> {
             phase,
             accounting,
             checks_invariants,
+            steps,
             principal,
         };
         Ok(Ok(Activation::Migrate(Box::new(plan))))
+    }
+
+    /// Lets a version take over that needs no migration. `result` is for the reply.
+    fn take_over(
+        &mut self,
+        (record, plugin, principal): (Record, Arc<Plugin>, String),
+        result: &'static str,
+    ) -> Result<Activation, Fault> {
+        if record.usage(self.cx.usage()).keys == 0
+            && let Some(chain) = History::of(self.cx.layers, record.id)?.seeds_for(&plugin)
+        {
+            return Ok(Activation::Seed(Box::new((record, plugin, principal)), Arc::new(chain), result));
+        }
+        if self.catalogue.record(&plugin.description().name).is_some() {
+            self.switch_schema(&record, &plugin, None)?;
+        }
+        self.run_version(record, plugin, principal)?;
+        Ok(Activation::Done(result))
     }
 
     /// Runs this version from now on, on the state that the record names.
@@ -297,6 +318,11 @@ impl<'a> Plugins<'a> {
     ) -> Result<(), Fault> {
         let description = plugin.description();
         let digest = plugin.digest();
+        if self.cx.cluster_version >= VERSION_STEPS {
+            let running = self.catalogue.by_id(record.id).map(|it| &*it.plugin);
+            let is_empty = record.usage(self.cx.usage()).keys == 0;
+            History::record((self.cx.layers, &self.cx.moment), (&record, running), &plugin, is_empty)?;
+        }
         record.state_version = description.state_version;
         record.active = Some(digest);
         record.failed = None;
@@ -495,11 +521,25 @@ impl<'a> Plugins<'a> {
 }
 
 /// What to do when a version can do nothing with the plugin's state.
-fn instead_of(record: &Record, version: &Plugin, language: Language) -> String {
+fn instead_of(record: &Record, version: &Plugin, cluster_version: u32) -> String {
     let present = record.state_version;
     let migrates = &version.description().migrates_state_versions;
     if record.active.is_none() && migrates.contains(&present) {
         return "only a plugin that runs is migrated: install the version that ran last, then upgrade".into();
+    }
+    let (own, language) = match cluster_version {
+        VERSION_ACCOUNTING.. => (version.description().state_version, version.language()),
+        _ => (0, Language::Rust),
+    };
+    // To advise `reads` would let a conversion run twice, or never.
+    if cluster_version >= VERSION_STEPS && own < present {
+        return format!(
+            "a conversion cannot be undone: if the code is right for the converted data, give it the schema version {present}; \
+             otherwise restore a snapshot from before the conversion"
+        );
+    }
+    if cluster_version >= VERSION_STEPS && let Some(oldest) = migrates.iter().min().filter(|it| **it > present) {
+        return format!("this cluster is behind: first deploy the commit with schema version {oldest}");
     }
     if record.keeps(&version.digest()) {
         return format!(

@@ -1,52 +1,63 @@
 //! What a plugin's schema means for an upgrade: a version that would misread rows is refused, some versions need a migration,
 //! and the entries of indexes that a version lacks are deleted afterwards.
 
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA};
-use hostd_protocol::migration::UpgradeOptions;
-use hostd_schema::{Leftover, Severity, Transition, table_prefix};
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA, VERSION_STEPS};
+use hostd_schema::steps::Chain;
+use hostd_schema::{Leftover, Report, Severity, Transition, table_prefix};
 use hostd_store::Writes;
 
 use super::Plugins;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes, Prefix};
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{self, Accounting, Moving};
-use crate::plugins::writers;
+use crate::plugins::migrations::history::{self, History, Review};
+use crate::plugins::migrations::{self, Accounting, Moving, Stepping, patch};
+use crate::plugins::writers::{self, Takeover};
 use crate::sandbox::Plugin;
 
 /// Findings that a refusal names. `hostctl plugin upgrade` lists all.
 const NAMED_MAX: usize = 3;
 
+/// Why a version with these findings is refused, if it is.
+pub(super) fn refusal(next: &Plugin, report: &Report) -> Option<String> {
+    let found = report.of(Severity::Misreads).take(NAMED_MAX);
+    let found: Vec<_> = found.map(ToString::to_string).collect();
+    let version = &next.description().version;
+    (!found.is_empty()).then(|| format!("version {version} would misread stored data: {}", found.join(". Also ")))
+}
+
 impl Plugins<'_> {
     /// Why a version would misread stored rows, if it would.
     #[hostd_planted::site("accept-misread")]
-    pub(crate) fn misreads(
-        &self,
-        next: &Plugin,
-        migrates: bool,
-        options: Option<UpgradeOptions>,
-    ) -> Result<Option<String>, Fault> {
+    pub(crate) fn misreads(&self, takeover: Takeover<'_>) -> Result<Option<String>, Fault> {
         if self.cx.cluster_version < VERSION_SCHEMA {
             return Ok(None);
         }
-        let report = writers::check(
-            self.cx.layers,
-            self.catalogue,
-            next,
-            migrates,
-            options,
-            self.cx.cluster_version,
-        )?;
-        let found = report.of(Severity::Misreads).take(NAMED_MAX);
-        let found: Vec<_> = found.map(ToString::to_string).collect();
-        let version = &next.description().version;
-        let reason = || {
-            format!(
-                "version {version} would misread stored data: {}",
-                found.join(". Also ")
-            )
-        };
-        Ok((!found.is_empty()).then(reason))
+        let report = writers::check(self.cx.layers, self.catalogue, takeover, self.cx.cluster_version)?;
+        Ok(refusal(takeover.next, &report))
+    }
+
+    /// What the history of a plugin means for a version that takes over its data.
+    pub(super) fn review(&self, record: &Record, next: (&Plugin, bool), reverts: bool) -> Result<Review, Fault> {
+        if self.cx.cluster_version < VERSION_STEPS || record.usage(self.cx.usage()).keys == 0 {
+            return Ok(Review::default());
+        }
+        History::review((self.cx.layers, self.catalogue), record, next, reverts)
+    }
+
+    /// How a migration would run a chain, unless the stored rows need none.
+    pub(super) fn plan_steps(
+        &self,
+        record: &Record,
+        (next, chain): (&Plugin, &Chain),
+        accounting: Option<&Accounting>,
+    ) -> Result<Option<Stepping>, Fault> {
+        let writers = writers::in_use(self.cx.layers, record, None)?;
+        let is_needed = !chain.is_idle() || writers.iter().any(|it| chain.must_check(it));
+        Ok(is_needed.then(|| Stepping {
+            patches: patch::is_possible(chain, next) && accounting.is_some_and(|it| it.rewritten.is_empty()),
+            ..Stepping::default()
+        }))
     }
 
     /// How a migration to this version would account for the data; `None` in a cluster version that has no accounting. The
@@ -54,18 +65,18 @@ impl Plugins<'_> {
     pub(super) fn plan_accounting(
         &self,
         record: &Record,
-        (next, migrates): (&Plugin, bool),
-        mut options: UpgradeOptions,
+        takeover: Takeover<'_>,
     ) -> Result<Result<Option<Accounting>, String>, Fault> {
         if self.cx.cluster_version < VERSION_ACCOUNTING {
             return Ok(Ok(None));
         }
-        let layers = &self.cx.layers;
+        let (layers, Takeover { next, chain, .. }) = (&self.cx.layers, takeover);
+        let mut options = takeover.options.unwrap_or_default();
         let old = writers::last_schema(layers, self.catalogue, record)?;
         let transition = Transition {
             old: &old,
-            new: next.schema(),
-            from: migrates.then_some(record.state_version),
+            new: takeover.schema(),
+            from: (takeover.migrates || chain.is_some()).then_some(record.state_version),
         };
         let writers = writers::in_use(layers, record, None)?;
         if let Some(place) = transition
@@ -80,6 +91,15 @@ impl Plugins<'_> {
         let leftovers = transition.leftovers(&writers);
         // A rollback is the way to undo a removal.
         options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
+        let would_miss_steps = |it: &&Leftover| chain.is_some_and(|chain| chain.begins_empty.contains(&it.table));
+        if let Some(Leftover { table, .. }) = leftovers.iter().find(would_miss_steps)
+            && (options.keep_old_values || !options.allow_data_loss)
+        {
+            return Ok(Err(format!(
+                "the table {table} still has rows from before it was removed or rolled back, and steps make its rows anew. \
+                 Erase the old ones with --allow-data-loss and without --keep-old-values, or choose another name"
+            )));
+        }
         let tables = old.tables.iter().map(|table| table.name.clone());
         let mut rewritten: Vec<_> = tables
             .filter(|name| transition.converts_times(name))
@@ -173,6 +193,7 @@ impl Plugins<'_> {
             writers::forget(layers, record.id, writes)?;
             writers::keep_tables(layers, record.id, None, writes)?;
             migrations::set_report(layers, record.id, None, writes)?;
+            history::forget(layers, record.id, writes)?;
             return indexes::keep(layers, record.id, &[], writes);
         }
         if self.cx.cluster_version >= VERSION_ACCOUNTING {

@@ -3,6 +3,7 @@
 
 use hostd_protocol::cluster_version::VERSION_WIPES;
 use hostd_protocol::migration::MigrationReport;
+use hostd_schema::steps::Work;
 use hostd_schema::{Ledger, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
@@ -24,9 +25,8 @@ impl Migrator<'_> {
         };
         let transition = moving.transition(installed);
         let mut report = transition.report();
-        report
-            .tables
-            .retain(|name, _| moving.row.replaces(&table_prefix(name)));
+        let work = |name: &str| moving.chain.as_ref().map(|it| it.work_of(name));
+        report.tables.retain(|name, _| moving.row.replaces(&table_prefix(name)) || work(name) == Some(Work::Patch));
         if accounting
             .rewritten
             .iter()
@@ -104,14 +104,20 @@ impl Migrator<'_> {
         let transition = moving.transition(installed);
         transition.complete(&mut ledger, moving.row.phase == Phase::Steps);
         self.put_report(installed.id, Some(&ledger))?;
-        let language = moving.plugin.language();
+        let declaration = &|places: &[String]| match &moving.chain {
+            Some(_) => step_declaration(places),
+            None => moving.plugin.language().drops(places),
+        };
+        // A rollback has checked each value already, by making it again.
+        let is_checked = moving.is_reverse() && ledger.report.tables.values().all(|it| it.rows.lost == 0);
         let rename = || {
             transition
-                .incomplete_rename(&ledger, language)
+                .incomplete_rename(&ledger, declaration)
                 .filter(|_| accounting.options.check_renames)
         };
         if !accounting.options.allow_data_loss
-            && let Some(reason) = transition.refusal(&ledger, language).or_else(rename)
+            && !is_checked
+            && let Some(reason) = transition.refusal(&ledger, declaration).or_else(rename)
         {
             return Err(reason.into());
         }
@@ -126,7 +132,10 @@ impl Migrator<'_> {
         report: &MigrationReport,
     ) -> Result<(), Halt> {
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
-            let writes = self.sequences(installed, moving, report, (old, new))?;
+            let writes = match &moving.chain {
+                Some(chain) => self.sequences_after_steps((chain, moving), (old, new))?,
+                None => self.sequences(installed, moving, report, (old, new))?,
+            };
             self.write_new(installed, moving, writes)?;
         }
         Ok(())
@@ -190,4 +199,13 @@ impl Migrator<'_> {
         }
         Ok(writes)
     }
+}
+
+/// How a step declares the loss of these tables' rows or fields' values.
+fn step_declaration(places: &[String]) -> String {
+    let parts = places.iter().map(|place| match place.split_once('.') {
+        Some((table, path)) => format!("\"drops\": [\"{path}\"] for {table}"),
+        None => format!("\"deletes_rows\": true for {place}"),
+    });
+    format!("{} in the step's JSON file", parts.collect::<Vec<_>>().join(" and "))
 }

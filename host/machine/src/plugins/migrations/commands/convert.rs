@@ -2,8 +2,9 @@
 //! the old version writes one that it has passed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use hostd_protocol::Access;
+use hostd_protocol::{Access, Rejection};
 use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_schema::{Language, Ledger, Table, Transition};
@@ -25,7 +26,30 @@ pub(crate) type Pair = (Key, Value);
 pub(crate) enum Halt {
     /// It fails on every replica, for this reason.
     Failed(String),
+    /// It has to begin again. Only one with steps does.
+    Restart(Restart),
     Fault(Fault),
+}
+
+/// Why a migration begins again.
+pub(crate) enum Restart {
+    /// Its changes do not fit into a patch.
+    Copy,
+    /// A write has changed a row that more rows look up than one command can convert again.
+    Dependents,
+}
+
+impl Halt {
+    /// Why the migration fails, if it cannot begin again.
+    pub(crate) fn into_reason(self) -> Result<String, Fault> {
+        match self {
+            Self::Failed(reason) => Ok(reason),
+            Self::Restart(_) => Ok("writes keep changing rows that very many others look up; look up fewer fields, or \
+                                    deploy while these stay as they are"
+                .into()),
+            Self::Fault(fault) => Err(fault),
+        }
+    }
 }
 
 impl From<Fault> for Halt {
@@ -44,14 +68,14 @@ impl From<String> for Halt {
 pub(crate) struct Converter<'a, 'm> {
     migrator: &'a mut Migrator<'m>,
 
-    installed: &'a Installed,
-    moving: &'a Moving,
+    pub(super) installed: &'a Installed,
+    pub(super) moving: &'a Moving,
     transition: Transition<'a>,
     ledger: Ledger,
     /// What the new version's code has used.
     fuel: u64,
     /// The changes of the new key spaces.
-    writes: Writes,
+    pub(super) writes: Writes,
     /// Whether it serves a dry run over days. That converts a row at different times, and the writes of many calls at once.
     pub(crate) is_shadow: bool,
 }
@@ -115,8 +139,11 @@ impl<'a, 'm> Converter<'a, 'm> {
         let maintained = Indexes::of(self.transition.old).prefixes();
         // Added last, because a row can get the key that another row of this command has had.
         let mut added = Vec::new();
-        for key in self.affected_by(writes) {
-            let own = self.installed.own_key(&key).filter(|it| row.replaces(it.1));
+        let chain = self.moving.chain.as_ref();
+        let dependents = chain.map(|it| self.dependents(it, writes)).transpose()?;
+        let dependents = dependents.unwrap_or_default();
+        for key in self.affected_by(writes).union(&dependents) {
+            let own = self.installed.own_key(key).filter(|it| row.passes(it.1));
             let Some((database, own)) = own.filter(|(number, own)| row.has_passed(*number, own))
             else {
                 continue;
@@ -126,12 +153,12 @@ impl<'a, 'm> Converter<'a, 'm> {
             if indexes::is_entry(layers, old_space, &maintained, own)? {
                 continue;
             }
-            let after = layers.get_with(writes, &key)?;
+            let after = layers.get_with(writes, key)?;
             if row.phase == Phase::Copy && row.accounting.is_none() {
                 self.writes.insert(self.new_key(database, own), after);
                 continue;
             }
-            if let Some(before) = layers.get(&key)? {
+            if let Some(before) = layers.get(key)? {
                 for (key, value) in
                     self.convert(database, &(own.into(), before.value), &Writes::new(), -1)?
                 {
@@ -148,6 +175,10 @@ impl<'a, 'm> Converter<'a, 'm> {
                 }
             }
             if let Some(after) = after {
+                if row.patches() {
+                    // A seed row gives way to one that is written.
+                    self.writes.insert(self.new_key(database, own), None);
+                }
                 for (key, value) in self.convert(database, &(own.into(), after), writes, 1)? {
                     if self.must_be_new(&key) {
                         added.push((key, value));
@@ -157,6 +188,9 @@ impl<'a, 'm> Converter<'a, 'm> {
                 }
             }
             if self.fuel > self.installed.limits.fuel_per_command && !self.is_shadow {
+                if !dependents.is_empty() {
+                    return Err(Halt::Restart(Restart::Dependents));
+                }
                 let reason = "a command wrote more than can be translated with it";
                 return Err(MigrationFailure::OutOfFuel(reason).to_string().into());
             }
@@ -200,10 +234,11 @@ impl<'a, 'm> Converter<'a, 'm> {
     }
 
     /// The writes, with their index entries and the report.
-    fn finish(self) -> Result<Writes, Halt> {
-        let mut writes = self
-            .migrator
-            .with_entries(self.installed, self.moving, self.writes)?;
+    pub(super) fn finish(self) -> Result<Writes, Halt> {
+        let mut writes = self.writes;
+        if !self.moving.row.patches() {
+            writes = self.migrator.with_entries(self.installed, self.moving, writes)?;
+        }
         if self.moving.row.accounting.is_some() {
             let layers = &self.migrator.cx.layers;
             migrations::set_report(layers, self.installed.id, Some(&self.ledger), &mut writes)?;
@@ -222,6 +257,9 @@ impl<'a, 'm> Converter<'a, 'm> {
     ) -> Result<Vec<Pair>, Halt> {
         let is_by_key = self.moving.row.phase == Phase::Keys;
         let new = match &self.moving.row.accounting {
+            Some(accounting) if let Some(chain) = &self.moving.chain => {
+                self.convert_by_steps((chain, accounting), (database, old), pending, sign)?
+            }
             Some(accounting) if !self.transition.old.is_sequence(&old.0) => {
                 let mut rows = vec![old.clone()];
                 for key in self.transition.joined_to(&old.0) {
@@ -268,17 +306,21 @@ impl<'a, 'm> Converter<'a, 'm> {
             Some((table, _)) if transition.is_absorbed(&table.name) => Vec::new(),
             _ => self.translate(database, &input)?,
         };
-        let (before, after) = (borrowed(old), borrowed(&new));
-        let dates = accounting.correction();
-        let loses = transition.count(&mut self.ledger, &before, &after, sign, dates);
-        if accounting.takes_samples && sign > 0 {
-            transition.sample(&mut self.ledger.report, [&before, &after], loses, dates);
-        }
+        self.count(accounting, [old, &new], sign);
         Ok(new)
     }
 
+    /// Counts old pairs and those that they become `sign` times in the report.
+    pub(super) fn count(&mut self, accounting: &Accounting, pairs: [&[Pair]; 2], sign: i64) {
+        let ([before, after], dates) = (pairs.map(borrowed), accounting.correction());
+        let loses = self.transition.count(&mut self.ledger, &before, &after, sign, dates);
+        if accounting.takes_samples && sign > 0 && !before.is_empty() {
+            self.transition.sample(&mut self.ledger.report, [&before, &after], loses, dates);
+        }
+    }
+
     /// A pair after hostd's own changes; `None` if it is erased.
-    fn rewrite(
+    pub(super) fn rewrite(
         &mut self,
         accounting: &Accounting,
         pair: &Pair,
@@ -318,10 +360,31 @@ impl<'a, 'm> Converter<'a, 'm> {
         database: usize,
         (key, value): &Pair,
     ) -> Result<Vec<Pair>, Halt> {
+        let (from, pair) = (self.installed.record.state_version, (key.clone().into(), value.clone().into()));
+        let pairs = self.call(from, (database, key), pair)?;
+        let pairs = pairs.map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
+        if pairs.iter().any(|(key, _)| !self.moving.row.replaces(key)) {
+            return Err(format!(
+                "a conversion writes outside the tables and jobs that the schema's `conversions` name ({}); name them, or \
+                 leave out `converts_only_listed`",
+                self.place(key)
+            )
+            .into());
+        }
+        self.check_sizes(&pairs, key)?;
+        Ok(pairs)
+    }
+
+    /// Calls the export `migrate-key`. Its random numbers depend on `database` and `key`.
+    pub(super) fn call(
+        &mut self,
+        from: u32,
+        (database, key): (usize, &[u8]),
+        pair: (Arc<[u8]>, Arc<[u8]>),
+    ) -> Result<Result<Vec<Pair>, Rejection>, Halt> {
         let (installed, moving) = (self.installed, self.moving);
         let mut pairs: Vec<GuestPair> = Vec::new();
         let before = self.migrator.cx.fuel();
-        let pair = (key.clone().into(), value.clone().into());
         let mut has_drawn = false;
         let finished =
             self.migrator
@@ -332,36 +395,27 @@ impl<'a, 'm> Converter<'a, 'm> {
                         task.time =
                             CommandTime::new(accounting.time, accounting.time, accounting.dates);
                     }
-                    let finished = instance.migrate_key(
-                        task,
-                        installed.record.state_version,
-                        pair,
-                        &mut pairs,
-                    );
+                    let finished = instance.migrate_key(task, from, pair, &mut pairs);
                     has_drawn = finished.has_drawn;
                     finished
                 })?;
         // The crate `rand` seeds a generator once for each instance. The other SDKs can seed theirs for each row.
         if has_drawn
             && moving.row.accounting.is_some()
-            && moving.plugin.language() == Language::Rust
-            && moving.plugin.keeps_memory(self.migrator.cx.cluster_version)
+            && moving.code(installed).language() == Language::Rust
+            && moving.code(installed).keeps_memory(self.migrator.cx.cluster_version)
         {
             self.migrator.runner.instances.remove(&moving.row.space);
         }
         let ran = finished.map_err(|rejection| rejection.to_string())?;
         self.fuel += self.migrator.cx.fuel() - before;
-        ran.outcome
-            .map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
-        if pairs.iter().any(|(key, _)| !moving.row.replaces(key)) {
-            return Err(format!(
-                "a conversion writes outside the tables and jobs that the schema's `conversions` name ({}); name them, or \
-                 leave out `converts_only_listed`",
-                self.place(key)
-            )
-            .into());
-        }
-        let limits = &installed.limits;
+        let pairs = pairs.into_iter().map(|(key, value)| (key.into(), value.into()));
+        Ok(ran.outcome.map(|_| pairs.collect()))
+    }
+
+    /// Fails if a pair that was made of the old `key` is too large.
+    pub(super) fn check_sizes(&self, pairs: &[Pair], key: &[u8]) -> Result<(), Halt> {
+        let limits = &self.installed.limits;
         let large = pairs.iter().any(|(key, value)| {
             key.len() as u64 > limits.key_bytes_max || value.len() as u64 > limits.value_bytes_max
         });
@@ -373,10 +427,7 @@ impl<'a, 'm> Converter<'a, 'm> {
             let problem = named.map_or("a key or value is over the limit".into(), |it| it.message);
             return Err(format!("{problem} ({})", self.place(key)).into());
         }
-        Ok(pairs
-            .into_iter()
-            .map(|(key, value)| (key.into(), value.into()))
-            .collect())
+        Ok(())
     }
 
     /// Adds converted rows to the writes. One must not take the place of another, which would be lost.
@@ -422,7 +473,7 @@ impl<'a, 'm> Converter<'a, 'm> {
     }
 
     /// Where an old key is, for a message.
-    fn place(&self, key: &[u8]) -> String {
+    pub(super) fn place(&self, key: &[u8]) -> String {
         let schema = self.transition.old;
         match schema
             .table_of(key)
@@ -435,7 +486,7 @@ impl<'a, 'm> Converter<'a, 'm> {
         }
     }
 
-    fn layers(&self) -> &Layers {
+    pub(super) fn layers(&self) -> &Layers {
         self.migrator.cx.layers
     }
 
@@ -453,13 +504,13 @@ impl<'a, 'm> Converter<'a, 'm> {
 impl Migrator<'_> {
     /// What the writes of a command of the old version mean for its plugin's migration, if it has one.
     ///
-    /// The inner error says why the migration has to end. The command takes effect in any case.
+    /// The inner error says why the migration cannot go on. The command takes effect in any case.
     #[hostd_planted::site("forget-mirror")]
     pub(crate) fn mirrored(
         &mut self,
         installed: &Installed,
         writes: &Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
+    ) -> Result<Result<Writes, Halt>, Fault> {
         let Some(moving) = self.migrations.get(&installed.id).cloned() else {
             return Ok(Ok(Writes::new()));
         };
@@ -468,9 +519,8 @@ impl Migrator<'_> {
             _ => Converter::new(self, installed, &moving)?.mirror(writes),
         };
         match mirrored {
-            Ok(writes) => Ok(Ok(writes)),
-            Err(Halt::Failed(reason)) => Ok(Err(reason)),
             Err(Halt::Fault(fault)) => Err(fault),
+            other => Ok(other),
         }
     }
 }

@@ -9,7 +9,9 @@ pub(crate) mod convert;
 mod fill;
 mod gate;
 mod references;
+mod steps;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cause::MigrationFailure;
@@ -17,7 +19,7 @@ use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
-use super::{Gate, Migration, Migrations, Moving, Others, Partial, Phase, Plan, row_key};
+use super::{Gate, Migration, Migrations, Moving, Others, Phase, Plan, Stepping, patch, row_key};
 use crate::Fault;
 use crate::data::bulk::KeptRows;
 use crate::data::bulk::commands::Bulk;
@@ -28,14 +30,18 @@ use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
 use crate::plugins::catalogue::commands::{Plugins, refuse};
 use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::writers::Takeover;
 use crate::sandbox::{Finished, Instance, Task};
 use crate::state::backoffs::Backoffs;
 use crate::state::context::Context;
-use convert::{Converter, Halt, Pair};
+use convert::{Converter, Halt, Pair, Restart};
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;
 const STEP_BYTES: usize = 1 << 20;
+
+/// How often writes can make a migration begin again before it fails. Fixed by the cluster version.
+const RESTARTS_MAX: u8 = 3;
 
 /// Changes the migrations. It runs the new version's code. It has the catalogue, the backoffs and the kept rows only to lend
 /// them to [`Plugins`] and [`Bulk`] when a migration ends.
@@ -79,12 +85,16 @@ impl<'a> Migrator<'a> {
         )
     }
 
-    /// Lets the report of a plugin's migration have sample rows, for a dry run.
-    pub(crate) fn take_samples(&mut self, id: u32) {
+    /// Prepares a plugin's migration for a dry run, which needs the old rows beside the new ones, and sample rows.
+    pub(crate) fn prepare_dry_run(&mut self, id: u32) -> Result<(), Fault> {
+        if self.migrations.get(&id).is_some_and(|it| it.row.patches()) {
+            self.halt(id, Halt::Restart(Restart::Copy))?;
+        }
         let moving = Arc::make_mut(self.migrations).0.get_mut(&id);
         if let Some(accounting) = moving.and_then(|it| it.row.accounting.as_mut()) {
             accounting.takes_samples = true;
         }
+        Ok(())
     }
 
     /// Begins to migrate a plugin's state to the schema version of `plugin`.
@@ -105,6 +115,7 @@ impl<'a> Migrator<'a> {
             spaces,
             database: 0,
         };
+        let (chain, stepping) = plan.steps.unzip();
         let row = Migration {
             to: plugin.digest(),
             space,
@@ -119,12 +130,13 @@ impl<'a> Migrator<'a> {
             gate: plan.checks_invariants.then_some(Gate::Ahead),
             partial: None,
             references: None,
+            stepping,
         };
-        let mut moving = Moving { row, plugin };
+        let mut moving = Moving { row, plugin, chain };
         if self.cx.cluster_version >= VERSION_TABLE_SPACES
             && let Some(installed) = self.catalogue.by_id(record.id)
         {
-            moving.row.partial = Partial::of(installed, &moving);
+            moving.choose_tables(installed);
             let fills = !moving.new_indexes(installed).prefixes().is_empty();
             if let Some(partial) = &mut moving.row.partial {
                 partial.is_filling = fills;
@@ -170,9 +182,14 @@ impl<'a> Migrator<'a> {
 
     /// Begins a plugin's migration again, if it has one, because its databases were replaced.
     pub(crate) fn restart_migration(&mut self, installed: &Installed) -> Result<(), Fault> {
+        self.restart(installed, |_| {})
+    }
+
+    fn restart(&mut self, installed: &Installed, change: impl FnOnce(&mut Stepping)) -> Result<(), Fault> {
         if let Some(moving) = self.take_migration(installed.id)? {
             self.discard_migrated(installed, &moving)?;
-            let Moving { row, plugin } = moving;
+            let Moving { mut row, plugin, chain } = moving;
+            row.stepping.as_mut().map(change);
             let phase = match row.phase {
                 Phase::Steps => Phase::Copy,
                 first => first,
@@ -183,6 +200,7 @@ impl<'a> Migrator<'a> {
                 phase,
                 accounting: row.accounting,
                 checks_invariants: row.gate.is_some(),
+                steps: chain.zip(row.stepping),
                 principal: row.principal,
             })?;
         }
@@ -237,10 +255,22 @@ impl<'a> Migrator<'a> {
     }
 
     fn fail_if_halted(&mut self, id: u32, stepped: Result<(), Halt>) -> Result<(), Fault> {
-        match stepped {
-            Ok(()) => Ok(()),
-            Err(Halt::Failed(reason)) => self.fail_migration(id, reason),
-            Err(Halt::Fault(fault)) => Err(fault),
+        stepped.or_else(|halt| self.halt(id, halt))
+    }
+
+    /// Ends a plugin's migration, or begins it again.
+    pub(crate) fn halt(&mut self, id: u32, halt: Halt) -> Result<(), Fault> {
+        // The command that has halted it may also have ended it.
+        let Ok((moving, installed)) = self.migration_of(id) else {
+            return halt.into_reason().map(drop);
+        };
+        let restarts = moving.row.stepping.map_or(0, |it| it.restarts);
+        match halt {
+            Halt::Restart(Restart::Copy) => self.restart(&installed, |it| it.patches = false),
+            Halt::Restart(Restart::Dependents) if restarts < RESTARTS_MAX => {
+                self.restart(&installed, |it| it.restarts += 1)
+            }
+            _ => self.fail_migration(id, halt.into_reason()?),
         }
     }
 
@@ -256,12 +286,16 @@ impl<'a> Migrator<'a> {
             moving.row.keys += passed as u64;
         }
         self.write_new(installed, &moving, writes)?;
+        if self.outgrows_patch(&moving) {
+            return Err(Halt::Restart(Restart::Copy));
+        }
         if !end {
             self.put_migration(installed.id, moving);
         } else if moving.row.space_of(database + 1).is_some() {
             (moving.row.others.database, moving.row.passed) = (database + 1, None);
             self.put_migration(installed.id, moving);
         } else if moving.row.phase != Phase::Copy {
+            self.add_seeds(installed, &moving)?;
             return self.reach_gate(installed, moving);
         } else {
             (moving.row.phase, moving.row.others.database) = (Phase::Steps, 0);
@@ -315,7 +349,7 @@ impl<'a> Migrator<'a> {
         let code = Code {
             databases: moving.row.databases(&installed.databases).into(),
             origin: Origin::of_host(Cause::Migration, counters, 0, database),
-            plugin: &moving.plugin,
+            plugin: moving.code(installed),
             migrating: true,
             callees: None,
         };
@@ -369,15 +403,20 @@ impl<'a> Migrator<'a> {
         );
         let is_copied = row.phase != Phase::Indexes;
         // The old version may have written to a table that was empty when the migration began.
-        let migrates = moving.transition(installed).from.is_some();
-        if let Some(reason) = self.plugins().misreads(
-            &moving.plugin,
-            migrates,
-            moving.row.accounting.as_ref().map(|it| it.options),
-        )? {
+        let takeover = Takeover {
+            next: &moving.plugin,
+            migrates: moving.transition(installed).from.is_some() && moving.chain.is_none(),
+            chain: moving.chain.as_deref(),
+            options: moving.row.accounting.as_ref().map(|it| it.options),
+        };
+        if let Some(reason) = self.plugins().misreads(takeover)? {
             return Err(reason.into());
         }
+        if self.outgrows_patch(&moving) {
+            return Err(Halt::Restart(Restart::Copy));
+        }
         self.settle(installed, &moving)?;
+        let mut patch = patch::writes(self.cx.layers, installed, &moving)??;
         // Only now, so that the report is complete, and a loss is named before what it breaks.
         if let Some(reason) = failure {
             return Err(reason.into());
@@ -405,6 +444,12 @@ impl<'a> Migrator<'a> {
         );
         self.plugins()
             .switch_schema(&record, &moving.plugin, Some((installed, &moving)))?;
+        if moving.row.stepping.is_some() {
+            self.note_patch(&mut record, (installed, &moving.plugin), &mut patch);
+            self.cx.write(patch)?;
+            let unused = moving.row.spaces().filter(|it| record.spaces().all(|own| own != *it));
+            self.cx.drop_spaces(unused);
+        }
         Ok(self
             .plugins()
             .run_version(record, moving.plugin, moving.row.principal)?)
@@ -459,7 +504,9 @@ fn left_to_pass(installed: &Installed, row: &Migration) -> Vec<StoredRange> {
     let Some(partial) = &row.partial else {
         return database.ranges(installed.plugin.layouts(), &next, None);
     };
-    let ranges = partial.prefixes.iter().map(|prefix| {
+    let in_place = row.stepping.iter().flat_map(|it| &it.in_place);
+    let prefixes: BTreeSet<_> = partial.prefixes.iter().chain(in_place).collect();
+    let ranges = prefixes.into_iter().map(|prefix| {
         stored_range(
             database.space_of(prefix),
             prefix.max(&next),

@@ -1,0 +1,263 @@
+//! Remembers which migrations have run on a plugin's data, and decides what that means for another version.
+//!
+//! It must not know: how rows are converted.
+
+use std::sync::Arc;
+
+use hostd_protocol::migration::RanStep;
+use hostd_schema::steps::{Chain, Direction, Standing, Steps};
+use hostd_schema::{Declarations, Finding, Once, Past, Report, Schema, Severity};
+use hostd_store::{Key, Layers, Table, Writes, encode};
+use serde::{Deserialize, Serialize};
+
+use crate::Fault;
+use crate::plugins::catalogue::{Catalogue, Record};
+use crate::plugins::writers;
+use crate::sandbox::Plugin;
+use crate::time::Moment;
+
+/// A plugin's row. A plugin that has never had a step or a conversion has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct History {
+    /// The oldest first. They are the steps of the version that runs, or ran last.
+    pub(crate) steps: Vec<RanStep>,
+    past: Past,
+}
+
+/// What a plugin's history means for a version that is to take over its data.
+#[derive(Default)]
+pub(crate) struct Review {
+    /// `None` if neither version has steps and it is no rollback, or if conversions migrate the data.
+    pub(crate) chain: Option<Arc<Chain>>,
+    pub(crate) report: Report,
+}
+
+fn key(plugin: u32) -> Key {
+    Table::System.key(&[b"migrations", &plugin.to_be_bytes()])
+}
+
+/// Forgets the history of a plugin that is purged.
+pub(crate) fn forget(layers: &Layers, plugin: u32, writes: &mut Writes) -> Result<(), Fault> {
+    if layers.revision(&key(plugin))?.is_some() {
+        writes.insert(key(plugin), None);
+    }
+    Ok(())
+}
+
+fn declarations(plugin: &Plugin) -> Declarations<'_> {
+    let description = plugin.description();
+    Declarations {
+        schema: plugin.schema(),
+        version: description.state_version,
+        reads: &description.reads_state_versions,
+        migrates: &description.migrates_state_versions,
+        converts_only_listed: plugin.converts_only_listed,
+    }
+}
+
+/// The way from one version's rows to another's, if the steps of one begin with those of the other.
+pub(crate) fn chain_between(old: &Plugin, new: &Plugin) -> Option<Chain> {
+    let ran: Vec<_> = old.steps.names().map(|it| it.0).collect();
+    match new.steps.standing(&ran) {
+        Standing::Pending(first) => Some(forward(old.schema(), new, first)),
+        Standing::Ahead(undone) => Some(backward(old, new, undone.len())),
+        Standing::Diverged { .. } => None,
+    }
+}
+
+fn forward(old: &Schema, new: &Plugin, first: usize) -> Chain {
+    let (code, range) = ((&*new.steps, &**new.schema()), first..new.steps.all().len());
+    Chain::new([old, new.schema()], code, range, Direction::Up)
+}
+
+/// Takes back the last `count` steps.
+fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
+    let end = old.steps.all().len();
+    let (code, range) = ((&*old.steps, &**old.schema()), end.saturating_sub(count)..end);
+    Chain::new([old.schema(), new.schema()], code, range, Direction::Down)
+}
+
+fn finding(severity: Severity, step: &str, change: &str, advice: &str) -> Finding {
+    Finding {
+        severity,
+        place: format!("step {step}"),
+        change: change.to_owned(),
+        advice: advice.to_owned(),
+        callers: Vec::new(),
+    }
+}
+
+impl History {
+    pub(crate) fn of(layers: &Layers, plugin: u32) -> Result<Self, Fault> {
+        Ok(layers.value(&key(plugin))?.unwrap_or_default())
+    }
+
+    fn standing(&self, version: &Plugin) -> Standing {
+        let ran: Vec<_> = self.steps.iter().map(|it| &*it.name).collect();
+        version.steps.standing(&ran)
+    }
+
+    /// The chain that has the seed rows for a version that takes over no data.
+    pub(crate) fn seeds_for(&self, version: &Plugin) -> Option<Chain> {
+        let first = match self.standing(version) {
+            Standing::Pending(first) => first,
+            Standing::Ahead(_) => return None,
+            Standing::Diverged { .. } => 0,
+        };
+        let has_pending = first < version.steps.all().len();
+        let chain = has_pending.then(|| forward(&Schema::default(), version, first));
+        chain.filter(Chain::has_seeds)
+    }
+
+    /// With what the kept versions show of the time before cluster version 16.
+    fn past(&self, record: &Record, running: Option<&Plugin>) -> Past {
+        let (mut past, present) = (self.past.clone(), record.state_version);
+        let mut kept = record.kept.iter().map(|it| it.state_version);
+        if let Some(running) = running.map(declarations) {
+            if let Some(before) = kept.rfind(|it| *it != present)
+                && past == Past::default()
+            {
+                past.change([before, present], !running.reads.contains(&before));
+            }
+            past.add(&running);
+        }
+        past
+    }
+
+    /// Records a version that takes over. `record` and `running` are still those of the version before it.
+    #[hostd_planted::site("forget-steps")]
+    pub(crate) fn record(
+        (layers, moment): (&mut Layers, &Moment<'_>),
+        (record, running): (&Record, Option<&Plugin>),
+        next: &Plugin,
+        is_empty: bool,
+    ) -> Result<(), Fault> {
+        let (before, version) = (Self::of(layers, record.id)?, declarations(next));
+        let steps = next.steps.names().enumerate().map(|(at, (name, checksum))| {
+            let known = before.steps.get(at).filter(|it| it.name == name);
+            let (index, time) = known.map_or((moment.revision.index, moment.now), |it| (it.index, it.time));
+            RanStep {
+                name: name.to_owned(),
+                checksum: checksum.to_owned(),
+                index,
+                time,
+            }
+        });
+        let mut past = Past::default();
+        if !is_empty {
+            let present = record.state_version;
+            past = before.past(record, running);
+            let reads = version.version == present || version.reads.contains(&present);
+            past.change([present, version.version], !reads);
+        }
+        past.add(&version);
+        let steps = steps.collect();
+        let after = Self { steps, past };
+        if after != before {
+            layers.set(key(record.id), Some(encode(&after).into()), moment.revision);
+        }
+        Ok(())
+    }
+
+    /// Checks a version against the history of a plugin that has data. With `reverts`, it may take steps back.
+    pub(crate) fn review(
+        (layers, catalogue): (&Layers, &Catalogue),
+        record: &Record,
+        (next, migrates): (&Plugin, bool),
+        reverts: bool,
+    ) -> Result<Review, Fault> {
+        let history = Self::of(layers, record.id)?;
+        let running = catalogue.by_id(record.id).map(|it| &*it.plugin);
+        let mut report = Report::default();
+        Once {
+            running: running.map(declarations),
+            next: declarations(next),
+            present: record.state_version,
+            past: &history.past(record, running),
+            has_run: record.keeps(&next.digest()),
+            writers: &writers::in_use(layers, record, running)?,
+            language: next.language(),
+        }
+        .check(&mut report);
+        let findings = &mut report.findings;
+        let chain = match history.standing(next) {
+            Standing::Pending(_) if next.steps.all().is_empty() && !reverts => None,
+            Standing::Pending(first) => {
+                history.announce(&next.steps, first, reverts, findings);
+                Some(forward(&*writers::last_schema(layers, catalogue, record)?, next, first))
+            }
+            Standing::Ahead(undone) => {
+                let running = running.filter(|_| reverts);
+                history.take_back(running, next, &undone, findings)
+            }
+            Standing::Diverged { step, problem, advice } => {
+                findings.push(finding(Severity::Misreads, &step, &problem, &advice));
+                None
+            }
+        };
+        if let Some(chain) = chain.as_ref().filter(|it| migrates && !it.is_idle()) {
+            let change = "cannot run in one deploy with the conversions of another schema version";
+            let advice = "deploy the commits one after another, each with either steps or conversions";
+            findings.push(finding(Severity::Misreads, &chain.steps.join(", "), change, advice));
+        }
+        let chain = chain.filter(|_| !migrates).map(Arc::new);
+        findings.extend(chain.iter().flat_map(|it| it.findings.clone()));
+        Ok(Review { chain, report })
+    }
+
+    /// Names the steps that will run, and those that were edited after they ran.
+    fn announce(&self, steps: &Steps, first: usize, reverts: bool, findings: &mut Vec<Finding>) {
+        for (ran, (name, checksum)) in self.steps.iter().zip(steps.names()).filter(|_| !reverts) {
+            if !checksum.is_empty() && !ran.checksum.is_empty() && ran.checksum != checksum {
+                let advice = "it does not run again, so put a change of the data into a new step; or take it back with \
+                              `hostctl rollback` first. If only `down` or the layout has changed, allow it";
+                findings.push(finding(Severity::Breaks, name, "was edited after it ran in this cluster", advice));
+            }
+        }
+        for step in &steps.all()[first..] {
+            findings.push(if let Some(why) = steps.why_final(step) {
+                let advice = "the only way back is then the repair from the archive in docs/reference/plugins/migrations.md";
+                finding(Severity::Warning, &step.name, &format!("runs, and cannot be rolled back: {why}"), advice)
+            } else if let Some(limit) = Steps::limit_of_reverse(step) {
+                finding(Severity::Warning, &step.name, &format!("runs; in a rollback, {limit}"), "")
+            } else {
+                finding(Severity::Safe, &step.name, "runs, and can be rolled back", "")
+            });
+        }
+    }
+
+    /// The chain that takes back the last steps. `running` has their code, and is `None` unless this is a rollback.
+    fn take_back(
+        &self,
+        running: Option<&Plugin>,
+        next: &Plugin,
+        undone: &[String],
+        findings: &mut Vec<Finding>,
+    ) -> Option<Chain> {
+        let mut refuse = |step: &str, change: &str, advice: &str| {
+            findings.push(finding(Severity::Misreads, step, change, advice));
+            None
+        };
+        let Some(running) = running else {
+            let advice = "deploy a commit that has it. To undo it, run `hostctl rollback` while the plugin runs, or keep its \
+                          files and add a step that does the opposite";
+            return refuse(&undone[0], "has run in this cluster, and the project lacks it", advice);
+        };
+        for step in running.steps.all().iter().filter(|it| undone.contains(&it.name)) {
+            if let Some(why) = running.steps.why_final(step) {
+                let advice = "correct the data with a new step, or repair them from the archive: see \
+                              docs/reference/plugins/migrations.md";
+                return refuse(&step.name, &format!("cannot be rolled back: {why}"), advice);
+            }
+        }
+        let chain = backward(running, next, undone.len());
+        let (kept, ran) = self.steps.split_at(self.steps.len() - undone.len());
+        let is_one_deploy = ran.iter().all(|it| it.index == ran[0].index) && kept.iter().all(|it| it.index != ran[0].index);
+        if chain.revives_changed && !is_one_deploy {
+            let change = "cannot be rolled back together with the steps of another deploy";
+            return refuse(&undone[0], change, "roll back one deploy at a time");
+        }
+        findings.extend(chain.steps.iter().map(|it| finding(Severity::Safe, it, "is taken back", "")));
+        Some(chain)
+    }
+}
