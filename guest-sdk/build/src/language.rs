@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::Result;
 
 use crate::inputs::{self, Inputs};
-use crate::{Options, cargo, go, typescript};
+use crate::{Options, cargo, go, steps, typescript};
 
 /// A language that has an SDK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,11 +50,15 @@ impl Language {
 
     /// Builds the plugin in a directory into a component. Of the options, only `verbose` applies to all languages.
     pub fn build(self, directory: &Path, options: &Options) -> Result<Vec<u8>> {
-        match self {
-            Self::Rust => Ok(crate::build(directory, options)?.component),
-            Self::Go => go::build(directory, options),
-            Self::TypeScript => typescript::build(directory, options),
-        }
+        let build = match self {
+            Self::Rust => return Ok(crate::build(directory, options)?.component),
+            Self::Go => go::build,
+            Self::TypeScript => typescript::build,
+        };
+        let steps = steps::read(directory, self)?;
+        let mut component = build(directory, &steps, options)?;
+        steps::append(&steps, &mut component)?;
+        Ok(component)
     }
 
     /// Adds the inputs of the last build of the plugin in `directory`, which is an absolute path.
@@ -63,6 +67,7 @@ impl Language {
     /// A tool fails, as it does with a malformed manifest. The directory and its manifests are added nevertheless.
     pub fn add_inputs(self, directory: &Path, options: &Options, found: &mut Inputs) -> Result<()> {
         found.directories.insert(directory.to_owned());
+        steps::add_inputs(found, directory, self);
         let (listed, names) = match self {
             Self::Rust => (cargo::inputs::add(found, directory, options), inputs::RUST),
             Self::Go => (go::inputs::add(found, directory), inputs::GO),

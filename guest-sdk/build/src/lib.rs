@@ -23,6 +23,7 @@ mod go;
 mod inputs;
 mod language;
 mod source_lines;
+pub mod steps;
 mod toolchain;
 mod typescript;
 pub mod wit;
@@ -103,7 +104,8 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
         None => find(manifest_dir)?,
     };
     let package = cargo::locate(&toolchain, manifest_dir, options)?;
-    let (module, lines) = cargo::compile(&toolchain, &package, options)
+    let steps = steps::read(package.directory(), Language::Rust)?;
+    let (module, lines) = cargo::compile(&toolchain, &package, &steps, options)
         .map_err(|error| advice::add(error, Failure::Compiler, &toolchain, &package))?;
     let mut component = componentize(&module)
         .map_err(|error| {
@@ -115,6 +117,7 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
         })
         .with_context(|| format!("package `{}` does not make a plugin", package.name))?;
     lines.append_to(&mut component);
+    steps::append(&steps, &mut component)?;
     Ok(Plugin {
         name: package.name,
         component,

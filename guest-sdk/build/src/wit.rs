@@ -15,7 +15,10 @@ pub const FILES: [(&str, &str); 25] = [
     ("indexes.wit", include_str!("../../../wit/indexes.wit")),
     ("log.wit", include_str!("../../../wit/log.wit")),
     ("logins.wit", include_str!("../../../wit/logins.wit")),
-    ("migrations.wit", include_str!("../../../wit/migrations.wit")),
+    (
+        "migrations.wit",
+        include_str!("../../../wit/migrations.wit"),
+    ),
     ("outbox.wit", include_str!("../../../wit/outbox.wit")),
     ("pending.wit", include_str!("../../../wit/pending.wit")),
     ("random.wit", include_str!("../../../wit/random.wit")),

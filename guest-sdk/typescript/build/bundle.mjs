@@ -15,6 +15,8 @@ import { BuildError, SDK, requireInPlugin, tool } from "./tools.mjs";
 /** A line of a template, such as an item of a list in Markdown, can begin as a comment does. */
 const COMMENT = /^(?!.*\$\{)\s*(\/\/|\/\*\*(?!.*\*\/.)|\* (?![\w.]+\())/;
 
+/** @typedef {[name: string, file: string][]} Steps The steps in migrations/ that have code. */
+
 /** The errors of esbuild. */
 export class BundleError extends BuildError {}
 
@@ -23,10 +25,11 @@ export class BundleError extends BuildError {}
  * the locales as `__cldr`.
  *
  * @param {string} entry
+ * @param {Steps} steps
  */
-export async function bundle(entry) {
+export async function bundle(entry, steps = []) {
   const source = (/** @type {string} */ module) => join(SDK, `src/${module}.ts`);
-  const plugin = `require(${JSON.stringify(resolve(entry))}).default`;
+  const plugin = [resolve(entry), ...steps.map(([, file]) => file)].map((file) => `require(${JSON.stringify(file)}).default`).join(";");
   /** @type {Set<string>} */
   const required = new Set();
 
@@ -37,7 +40,7 @@ export async function bundle(entry) {
   const modules = modulesFor(all);
   checkDecorators(all);
 
-  const contents = entryOf(source("runtime/start"), modules.map(source), resolve(entry));
+  const contents = entryOf(source("runtime/start"), modules.map(source), resolve(entry), source("steps"), steps);
   const { code, lines } = await compile(contents, required, {
     ...OPTIONS,
     // Shared code gets the plugin's SDK, also if npm has installed another plugin's copy above it.

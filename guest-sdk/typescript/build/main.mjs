@@ -1,7 +1,7 @@
 // Makes the snapshot of a plugin. hostctl runs this in the plugin's directory, with a directory that has `glue.wasm`, and
 // finds `engine.wasm`, `memory.bin`, `globals.json` and `unused.json` there afterwards.
 
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import process from "node:process";
@@ -21,15 +21,18 @@ const OBJECTS_MAX = 50_000;
 // Optimising the engine would take V8 as long as the rest of the build, and speeds up even a slow module by only a sixth.
 setFlagsFromString("--no-wasm-dynamic-tiering --no-wasm-tier-up");
 
-/** @param {string} work */
-async function snapshot(work) {
+/**
+ * @param {string} work
+ * @param {import("./bundle.mjs").Steps} steps
+ */
+async function snapshot(work, steps) {
   // Unlike JSON.parse, and as npm does, this accepts a byte order mark.
   const manifest = requireInPlugin("./package.json");
   if (manifest.workspaces && !manifest.main && !existsSync("src/plugin.ts")) {
     throw new BundleError("this is a workspace; name the directory of one of its plugins");
   }
   const binary = await patchedEngine();
-  const { code, lines, locales, formats, warnings } = await bundle(manifest.main ?? "src/plugin.ts");
+  const { code, lines, locales, formats, warnings } = await bundle(manifest.main ?? "src/plugin.ts", steps);
   adviseOnPackages(lines.files);
   const engine = new Engine(binary, await readFile(join(work, "glue.wasm")));
 
@@ -70,7 +73,12 @@ async function snapshot(work) {
   return warnings;
 }
 
-const [types, built] = await Promise.allSettled([checkTypes(), snapshot(process.argv[2] ?? "target")]);
+const work = process.argv[2] ?? "target";
+// An older hostctl does not write this file.
+const listed = join(work, "steps.json");
+/** @type {import("./bundle.mjs").Steps} */
+const code = existsSync(listed) ? JSON.parse(readFileSync(listed, "utf8")) : [];
+const [types, built] = await Promise.allSettled([checkTypes(work, code.map(([, file]) => file)), snapshot(work, code)]);
 // The type checker reports the same lines, unless the plugin declares the missing global.
 if (types.status === "fulfilled" && built.status === "fulfilled") process.stdout.write(built.value);
 // If a module cannot be bundled, the type checker's advice about it is wrong for a plugin.

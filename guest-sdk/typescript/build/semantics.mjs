@@ -80,10 +80,14 @@ export function restoreDeadZones(code, written) {
  * @param {string} start The path of src/runtime/start.ts.
  * @param {string[]} globals The paths of the modules that install globals.
  * @param {string} plugin The path of the author's module.
+ * @param {string} registry The path of src/steps.ts.
+ * @param {import("./bundle.mjs").Steps} steps
  */
-export function entryOf(start, globals, plugin) {
+export function entryOf(start, globals, plugin, registry, steps) {
   const imports = ["data:text/javascript,__hostdStrict()", start, ...globals].map((path) => `import ${JSON.stringify(path)};`);
-  return `${imports.join("")} import * as plugin from ${JSON.stringify(plugin)}; __hostdEnd(plugin.default);`;
+  imports.push(`import * as plugin from ${JSON.stringify(plugin)}; import { addStep } from ${JSON.stringify(registry)};`);
+  const added = steps.map(([name, file], at) => `import step${at} from ${JSON.stringify(file)}; addStep("${name}", step${at});`);
+  return `${imports.join("")} ${added.join("")} __hostdEnd(plugin.default);`;
 }
 
 /**

@@ -2,7 +2,7 @@
 // that has no packages of its own.
 
 import { execFile, execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
@@ -56,8 +56,13 @@ export function compilerOptions() {
   return JSON.parse(execFileSync(process.execPath, [compiler(), "--showConfig"], { encoding: "utf8" })).compilerOptions;
 }
 
-/** Runs the plugin's TypeScript compiler, and fails with its errors. */
-export async function checkTypes() {
+/**
+ * Runs the plugin's TypeScript compiler, and fails with its errors.
+ *
+ * @param {string} work A directory of this build.
+ * @param {string[]} steps The code of the steps, which is checked whatever tsconfig.json includes.
+ */
+export async function checkTypes(work, steps) {
   if (!existsSync("tsconfig.json")) {
     throw new BuildError(
       "there is no tsconfig.json; copy the one that `hostctl plugin new DIR --lang typescript` writes",
@@ -66,6 +71,12 @@ export async function checkTypes() {
   const command = [compiler(), "--noEmit", "--pretty", "false"];
   // Most of a full check is for the SDK's sources. The compiler compares contents, and ignores a damaged file.
   command.push("--incremental", "--tsBuildInfoFile", "target/hostd.tsbuildinfo");
+  if (steps.length > 0) {
+    const files = [resolve(requireInPlugin("./package.json").main ?? "src/plugin.ts"), ...steps];
+    const project = join(work, "tsconfig.json");
+    writeFileSync(project, JSON.stringify({ extends: resolve("tsconfig.json"), compilerOptions: { rootDir: "/" }, files }));
+    command.push("--project", project);
+  }
   await new Promise((done, fail) => {
     execFile(process.execPath, command, (error, stdout, stderr) => {
       if (!error) return done(undefined);

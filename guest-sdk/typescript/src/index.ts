@@ -37,6 +37,7 @@ export type { Rejecter, RejectionOptions, Rejects } from "./rejects";
 export { HttpResponse, type ResponseOptions } from "./response";
 export { type Setting, setting } from "./setting";
 export type { Counter, KeyRange, ReadCounter, ReadState, State } from "./state";
+export { type MigrationFunction, migration } from "./steps";
 export { type ReadTable, type Table, type TableDefinition, type TableOptions, table } from "./table";
 export type { Bounds, Query } from "./table/query";
 export type { Condition, IndexOptions } from "./table/refinements";

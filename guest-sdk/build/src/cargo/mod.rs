@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use serde_json::Value;
 
 use crate::source_lines::SourceLines;
+use crate::steps::{self, StepFiles};
 use crate::{Options, TARGET, Toolchain};
 
 /// A package that can be built.
@@ -51,6 +52,11 @@ const PROFILE: [(&str, &str); 8] = [
 ];
 
 impl Package {
+    /// The directory of its `Cargo.toml`.
+    pub(crate) fn directory(&self) -> &Path {
+        self.manifest.parent().unwrap_or(&self.workspace)
+    }
+
     /// Whether cargo must not change the lock file. Without this, a newer cargo may write the file again in another
     /// form.
     fn is_locked(&self, options: &Options) -> bool {
@@ -150,13 +156,14 @@ pub(crate) fn locate(
 pub(crate) fn compile(
     toolchain: &Toolchain,
     package: &Package,
+    steps: &[StepFiles],
     options: &Options,
 ) -> Result<(Vec<u8>, SourceLines)> {
     toolchain.fetch(&package.manifest);
     // Held until the module is read, because another build may write a module to the same path.
     let _turn = turn::take(toolchain, package, options)?;
-    let file = rustc(toolchain, package, options)?;
-    let directory = package.manifest.parent().unwrap_or(&package.workspace);
+    let file = rustc(toolchain, package, steps, options)?;
+    let directory = package.directory();
     if let Some(warning) = overflow::warning(toolchain, package)? {
         eprintln!("warning: {warning}");
     }
@@ -166,20 +173,29 @@ pub(crate) fn compile(
 }
 
 /// Runs `cargo rustc` and returns the module's file.
-fn rustc(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<PathBuf> {
+fn rustc(
+    toolchain: &Toolchain,
+    package: &Package,
+    steps: &[StepFiles],
+    options: &Options,
+) -> Result<PathBuf> {
+    let code: Vec<_> = steps::code_of(steps).map(|it| it.0).collect();
     let sources = package.manifest.with_file_name("src");
     defaults::compile(&sources, options.verbose, |flags, verbose| {
         let mut command = rustc_command(toolchain, package, options)?;
         // These flags are for the plugin's crate alone, so plugins still share their dependencies.
         command.args(["--", "-Cdebuginfo=line-tables-only", "-Cstrip=none"]);
         command.args(flags);
+        // `#[plugin]` lists the steps' files itself. It mentions this variable, so that cargo notices a new one.
+        if !code.is_empty() {
+            command.env("HOSTD_MIGRATIONS", code.join(","));
+        }
         run(command, package, verbose)
     })
 }
 
 fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<Command> {
-    let directory = package.manifest.parent().unwrap_or(&package.workspace);
-    let flags = flags::of(toolchain, directory)?;
+    let flags = flags::of(toolchain, package.directory())?;
     let mut command = package.cargo(toolchain, "rustc");
     command
         .arg("--manifest-path")

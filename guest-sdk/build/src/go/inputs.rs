@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::toolchain::Go;
-use crate::Inputs;
+use crate::{Inputs, steps};
 
 /// The fields of `go list` with names of files. An edit can turn an ignored or invalid file into a source.
 const FILES: &str = "GoFiles,SFiles,EmbedFiles,IgnoredGoFiles,InvalidGoFiles";
@@ -15,6 +15,9 @@ pub(crate) fn add(inputs: &mut Inputs, directory: &Path) -> Result<()> {
     let mut list = Go::find(directory, false)?.for_plugins("list");
     // With `-e`, packages are listed although they have errors.
     list.args(["-e", "-deps", &format!("-json=Dir,Module,{FILES}")]);
+    if directory.join(steps::DIRECTORY).is_dir() {
+        list.args([&format!("./{}", steps::DIRECTORY), "."]);
+    }
     let listed = Go::output(&mut list)?;
     for package in serde_json::Deserializer::from_slice(&listed).into_iter() {
         let package: Value = package?;

@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 
 use crate::Options;
+use crate::steps::{self, StepFiles};
 use toolchain::Go;
 
 /// The module of guest-sdk/go.
@@ -20,6 +21,9 @@ const SDK: &str = "hostd.local/sdk";
 
 /// The name that the generated file has in the author's package. It exists only in the compiler's overlay.
 const GENERATED: &str = "zz_hostd_source.go";
+
+/// The same for the file that imports the package of the steps.
+const IMPORTS_STEPS: &str = "zz_hostd_migrations.go";
 
 /// The SDK's file that seeds libraries for ids anew in each call, through their private variables.
 const SEEDS_IDS: &str = "ids_wasip1.go";
@@ -37,9 +41,9 @@ const ID_PACKAGES: [(&str, &str); 5] = [
     ("go.mongodb.org/mongo-driver/v2/bson", "v2.8"),
 ];
 
-pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
+pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) -> Result<Vec<u8>> {
     let go = Go::find(directory, true)?;
-    let package = Package::list(&go)?;
+    let package = Package::list(&go, steps)?;
     let scratch = tempfile::tempdir().context("cannot make a temporary directory")?;
     let overlay = scratch.path().join("overlay.json");
     let generated = scratch.path().join(GENERATED);
@@ -58,10 +62,14 @@ pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
         Go::output(reader.args(&package.files)).context("cannot read the plugin's comments")?;
     std::fs::write(&generated, source)?;
     let replaced = format!("{}/{GENERATED}", package.directory);
-    std::fs::write(
-        &overlay,
-        json!({"Replace": {replaced: generated}}).to_string(),
-    )?;
+    let mut files = json!({replaced: generated});
+    if steps::code_of(steps).next().is_some() {
+        let file = scratch.path().join(IMPORTS_STEPS);
+        let path = format!("{}/{}", package.module, steps::DIRECTORY);
+        std::fs::write(&file, format!("package main\n\nimport _ {path:?}\n"))?;
+        files[format!("{}/{IMPORTS_STEPS}", package.directory)] = json!(file);
+    }
+    std::fs::write(&overlay, json!({"Replace": files}).to_string())?;
 
     let strip = if options.keep_names { "-w" } else { "-s -w" };
     // guest-sdk/go/internal/host explains the tag and the last two flags.
@@ -94,9 +102,15 @@ struct Package {
 }
 
 impl Package {
-    fn list(go: &Go) -> Result<Self> {
+    fn list(go: &Go, steps: &[StepFiles]) -> Result<Self> {
         let mut list = go.for_plugins("list");
         list.args(["-deps", "-json=ImportPath,Name,Dir,GoFiles,Module"]);
+        for (_, file) in steps::code_of(steps) {
+            steps::check_go_name(file)?;
+        }
+        if steps::code_of(steps).next().is_some() {
+            list.args([&format!("./{}", steps::DIRECTORY), "."]);
+        }
         Self::parse(&Go::output(&mut list).context("the plugin does not compile")?)
     }
 

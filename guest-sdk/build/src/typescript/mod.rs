@@ -11,14 +11,15 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::{Map, Value};
 use wit_component::{ComponentEncoder, StringEncoding};
 
+use crate::steps::{self, StepFiles};
 use crate::{Options, wit};
 pub use node::npm_workspace;
 
-pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
+pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) -> Result<Vec<u8>> {
     let directory = &directory.canonicalize()?;
     node::check_version()?;
     node::install(directory, options.verbose)?;
@@ -37,6 +38,13 @@ pub(crate) fn build(directory: &Path, options: &Options) -> Result<Vec<u8>> {
     let work = tempfile::tempdir_in(target)?;
     let work = work.path();
     fs::write(work.join("glue.wasm"), &glue)?;
+    let code = steps::code_of(steps).map(|(step, file)| Ok((step, file.canonicalize()?)));
+    let code: Vec<_> = code.collect::<Result<_>>()?;
+    ensure!(
+        code.is_empty() || sdk.join("src/steps.ts").exists(),
+        "this copy of the SDK cannot run the code of steps; run `hostctl plugin sdk` to update it"
+    );
+    fs::write(work.join("steps.json"), serde_json::to_vec(&code)?)?;
     node::run(&sdk.join("build/main.mjs"), directory, work)?;
 
     let snapshot = link::Snapshot {

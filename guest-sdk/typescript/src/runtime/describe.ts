@@ -11,6 +11,7 @@ import { type Rejects, listRejects } from "../rejects";
 import { HttpResponse } from "../response";
 import { hasSecret } from "../secret";
 import { type Shape, isPlainInteger } from "../shape";
+import { stepFunctions } from "../steps";
 import { type Layout, listed } from "../table/layout";
 import { relations } from "../table/relations";
 import { describeTriggers } from "../triggers";
@@ -144,6 +145,16 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
     ...(invariants.length > 0 && { invariants }),
     ...(ownership.length > 0 && { ownership }),
     limits: plugin.limits,
+    // These come last, so that their types take no names from the plugin's own.
+    ...(stepFunctions.length > 0 && {
+      migration_functions: stepFunctions.map(({ step, table, direction, input, output }) => ({
+        step,
+        table,
+        direction,
+        input: types.of(input),
+        output: types.of(output),
+      })),
+    }),
     types: Object.fromEntries(types.definitions),
   };
 }

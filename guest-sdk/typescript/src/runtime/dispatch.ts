@@ -16,6 +16,7 @@ import type { PluginOptions } from "../plugin";
 import { type Lowered, Rejection, lower } from "../rejection";
 import { rejecting } from "../rejects";
 import { isInteger, replier } from "../replies";
+import { FUNCTION_CALL, runStepFunction } from "../steps";
 import { opened } from "../table/layout";
 import { Rows } from "../table/rows";
 import { t } from "../types";
@@ -180,7 +181,10 @@ function migrate(from: number, cursor: Uint8Array): Uint8Array[] {
 
 /** Returns keys and values in turn. */
 function migrateKey(from: number, key: Uint8Array, value: Uint8Array): Uint8Array[] {
-  let pairs: readonly Pair[] | undefined = convertKey(plugin.conversions ?? [], from, key, value);
+  let pairs: readonly Pair[] | undefined =
+    from === FUNCTION_CALL
+      ? runStepFunction(key, value).map((row) => [new Uint8Array(), row])
+      : convertKey(plugin.conversions ?? [], from, key, value);
   pairs ??= plugin.migrateKey ? plugin.migrateKey(from, key, value) : [[key, value] as const];
   settle(undefined);
   return pairs.flatMap(([key, value]) => [toBytes(key, "key"), toBytes(value, "value")]);
