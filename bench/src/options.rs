@@ -138,7 +138,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_parser = count(1_000_000))]
     subscribers: Option<usize>,
 
-    /// growth: numbers of orders
+    /// growth, steps: numbers of rows
     #[arg(
         long,
         value_name = "N",
@@ -146,7 +146,7 @@ pub(crate) struct Options {
         default_value = "300000,3000000"
     )]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    rows: Vec<u64>,
+    pub(crate) rows: Vec<u64>,
 
     /// growth: sizes of an order, without its key and its index entries
     #[arg(
@@ -224,6 +224,8 @@ pub(crate) enum Scenario {
     Failover,
     /// One node with more and more orders: CPU, written bytes, disk and memory, in the --phases
     Growth,
+    /// Each kind of step of a migration on --rows rows: its time, and the longest wait of a write
+    Steps,
     /// CPU and log of an idle cluster
     Idle,
     /// Memory when empty and over a million writes
@@ -325,7 +327,7 @@ impl Options {
                 Scenario::Outbox => &["kv", "webhook"],
                 Scenario::Failover => &["kv", "ticket"],
                 Scenario::Growth => &["sales-bench", "sales-indexed"],
-                Scenario::Edit => &[],
+                Scenario::Steps | Scenario::Edit => &[],
             };
             for language in self.languages(scenario) {
                 names.extend(stems.iter().map(|stem| language.plugin(stem)));

@@ -12,7 +12,7 @@ use crate::options::{Options, Scenario, System};
 use crate::report::Report;
 use crate::report::format::micros;
 use crate::scenario::{
-    conduit, edit, failover, growth, idle, list, live, memory, outbox, resp, tpcc, transfer,
+    conduit, edit, failover, growth, idle, list, live, memory, outbox, resp, steps, tpcc, transfer,
 };
 use crate::system::hostd::Binaries;
 
@@ -83,6 +83,7 @@ async fn one(
         Scenario::Outbox => outbox::run(options, hostd()?, dir, report).await,
         Scenario::Failover => failover::run(options, hostd()?, dir, report).await,
         Scenario::Growth => growth::run(options, hostd()?, dir, report).await,
+        Scenario::Steps => steps::run(options, hostd()?, dir, report).await,
         Scenario::Idle => idle::run(options, hostd()?, dir, report).await,
         Scenario::Memory => memory::run(options, hostd()?, dir, report).await,
         Scenario::Edit => edit::run(options, hostd()?, dir, report).await,

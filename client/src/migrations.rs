@@ -3,7 +3,7 @@
 
 use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{
-    MigrationChange, MigrationReport, MigrationRequest, UpgradeOptions,
+    MigrationChange, MigrationReport, MigrationRequest, RanStep, UpgradeOptions,
 };
 use hostd_protocol::{CallError, Reply, Response};
 
@@ -30,6 +30,18 @@ impl Client {
         let request = migration_request(MigrationRequest::Report { plugin });
         match self.ask(request).await? {
             Response::MigrationReport(report) => Ok(report.map(|report| *report)),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// The named steps that have run on a plugin's data, the oldest first. It needs cluster version 16.
+    pub async fn migration_steps(&self, plugin: &str) -> Result<Vec<RanStep>, CallError> {
+        let plugin = plugin.to_owned();
+        match self
+            .ask(migration_request(MigrationRequest::Steps { plugin }))
+            .await?
+        {
+            Response::Steps(steps) => Ok(steps),
             _ => Err(failure::unexpected()),
         }
     }

@@ -10,6 +10,7 @@ pub(crate) mod live;
 pub(crate) mod memory;
 pub(crate) mod outbox;
 pub(crate) mod resp;
+pub(crate) mod steps;
 pub(crate) mod tpcc;
 pub(crate) mod transfer;
 mod web;

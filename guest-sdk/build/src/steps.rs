@@ -217,14 +217,19 @@ pub(crate) fn code_of(steps: &[StepFiles]) -> impl Iterator<Item = (&str, &Path)
 
 /// Adds the section and the import to a finished component, if there are any steps.
 pub(crate) fn append(steps: &[StepFiles], component: &mut Vec<u8>) -> Result<()> {
+    let documents: Vec<_> = steps.iter().map(|step| &step.document).collect();
+    embed(&documents, component)
+}
+
+/// Adds the documents of steps to a component, with the import that an older hostd refuses.
+pub fn embed(steps: &[&serde_json::Value], component: &mut Vec<u8>) -> Result<()> {
     if steps.is_empty() {
         return Ok(());
     }
     let type_index = count_types(component)?;
-    let documents: Vec<_> = steps.iter().map(|step| &step.document).collect();
     let section = CustomSection {
         name: SECTION.into(),
-        data: serde_json::to_vec(&documents)?.into(),
+        data: serde_json::to_vec(steps)?.into(),
     };
     section.append_to_component(component);
     let mut types = ComponentTypeSection::new();

@@ -178,6 +178,11 @@ pub enum MigrationRequest {
         /// The plugin's name.
         plugin: String,
     },
+    /// The steps that have run, from cluster version 16 on. Answered by [`Response::Steps`](crate::Response::Steps).
+    Steps {
+        /// The plugin's name.
+        plugin: String,
+    },
 }
 
 /// A dry run with the report of its migration.

@@ -455,6 +455,8 @@ pub enum Response {
     ClusterStatus(Tagged<ClusterStatus>),
     /// The result of a dry run, with what it has covered.
     DryRunReport(Tagged<DryRunReport>),
+    /// The steps that have run on a plugin's data, the oldest first.
+    Steps(Vec<crate::migration::RanStep>),
 }
 
 impl Response {

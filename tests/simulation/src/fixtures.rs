@@ -63,6 +63,8 @@ pub(crate) struct Fixtures {
     pub(crate) jwt: Option<JwtSettings>,
     /// The versions of the plugin `audited`, in runs with invariants.
     pub(crate) audited: Vec<Arc<[u8]>>,
+    /// The commits of the plugin `books`, in runs with steps.
+    pub(crate) books: Vec<Arc<crate::workloads::steps::Commit>>,
     /// The later versions of the plugin `sales`, in runs with references.
     pub(crate) sales: Vec<Arc<[u8]>>,
     /// Both versions of the plugin `members`, in runs with the workload `indexes`.
@@ -147,6 +149,7 @@ impl Fixtures {
             without_reuse: None,
             jwt: None,
             audited: Vec::new(),
+            books: Vec::new(),
             sales: Vec::new(),
             members: Vec::new(),
             beats: Vec::new(),

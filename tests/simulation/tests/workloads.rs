@@ -199,6 +199,14 @@ runs! {
         faults: "transfer",
         load: &[("runaways", &[exactly(7, "endless loops of timers")])],
     };
+    steps_run_once_and_are_taken_back: Run {
+        hint: 1,
+        faults: "kill,transfer",
+        load: &[(
+            "steps",
+            &[at_least(8, "steps run"), at_least(4, "steps taken back"), at_least(5, "writes beside steps")],
+        )],
+    };
     audits_and_verdicts_withstand_faults: Run {
         hint: 2,
         faults: "kill,transfer,store-outage",

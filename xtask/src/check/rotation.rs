@@ -89,7 +89,7 @@ pub(super) const ROTATING: &[Check] = &[
          tests/conformance/python-environment tests/conformance/tests/generated* tests/conformance/tests/sockets* \
          tests/conformance/tests/support* tools/codegen",
     ),
-    check(&steps::SIM, "tests/simulation xtask/src/sim.rs"),
+    check(&steps::SIM, "tests/books tests/simulation xtask/src/sim.rs"),
     check(
         &stories::DATA,
         "host/machine/src/data hostctl/src/data tests/cluster/stories/moving_in* tools/data",

@@ -1,6 +1,7 @@
 //! Upgrades of the plugin, and their migrations.
 
 use hostd_protocol::{Command, PluginChange, PluginInfo, UPLOAD_CHUNK_BYTES};
+use serde_json::Value;
 
 use super::Host;
 
@@ -37,6 +38,21 @@ impl Host {
             outcome.map_err(|rejection| rejection.to_string())?;
         }
         Ok(())
+    }
+
+    /// Runs a named step of the plugin on rows in typed JSON, each with the name of its table, and returns all rows after it.
+    /// It also checks that the step's `down` brings them back. The plugin's data stay as they are.
+    ///
+    /// # Errors
+    /// The reason why the step fails, or why a row does not fit its table before the step.
+    pub fn try_step(
+        &mut self,
+        step: &str,
+        rows: &[(String, Value)],
+    ) -> Result<Vec<(String, Value)>, String> {
+        let plugin = self.plugin.clone();
+        let tried = self.machine_mut().try_step((&plugin, step), rows);
+        tried.map_err(|fault| fault.to_string())?
     }
 
     /// Runs one step of a migration, which passes at most 1 000 keys or checks the invariants on the result. Returns whether

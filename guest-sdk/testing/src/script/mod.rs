@@ -3,6 +3,7 @@
 mod breaches;
 pub(crate) mod http;
 mod invariants;
+mod migrate;
 pub(crate) mod outbox;
 mod paths;
 mod settings;
@@ -39,6 +40,7 @@ pub(crate) type Line<T = String> = Result<T, Box<dyn Error>>;
 /// - `http PUT /files/7 content-type=text/plain "body"`: sends a [request](crate::Host::http) to a route;
 /// - `upgrade ../next`: upgrades to another version, which is found as for `install`;
 /// - `from ../old`, as the first line: begins with another version, until `upgrade .` brings the one under test;
+/// - `migrate cents accounts='{"id": 1, "balance": 5}'`: [runs a step](crate::Host::try_step) on these rows;
 /// - `invariants`: shows the verdicts of the invariants. One that fails after any line is an error, unless this shows it;
 /// - `breaches`: shows what the ownership checks have found in this block so far. A breach is an error, unless this shows it;
 /// - `caller ada`, `end-user ada email=ada@example.com`: who the next calls come from, and with which claims;

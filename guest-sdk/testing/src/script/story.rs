@@ -12,11 +12,11 @@ use hostd_protocol::{Limits, Outcome, Rejection, RejectionCode, Reply, show, sho
 
 use super::breaches::Unshown;
 use super::invariants::Guard;
-use super::{Line, http, outbox, settings, words};
+use super::{Line, http, migrate, outbox, settings, words};
 use crate::host::{Project, compile};
 use crate::{Call, Host, lookup};
 
-const LINES: &str = "advance, outage, schedules, http, caller, end-user, login, live, settings, restart, events, failed, retry, install, from, upgrade, invariants, breaches, calls, endpoint, requests, respond, fail, timeout, or `> call`";
+const LINES: &str = "advance, outage, schedules, http, caller, end-user, login, live, settings, restart, events, failed, retry, install, from, upgrade, migrate, invariants, breaches, calls, endpoint, requests, respond, fail, timeout, or `> call`";
 
 pub(crate) struct Story {
     pub(crate) host: Host,
@@ -209,6 +209,7 @@ impl Story {
                 self.guard.is_old = true;
                 String::new()
             }
+            "migrate" => migrate::run(host, arguments)?,
             "invariants" => joined(&self.guard.show(host), "no invariants"),
             "breaches" => joined(&self.breaches.show(), "no breaches"),
             "caller" => {

@@ -435,8 +435,23 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
             .await
     });
     // The node compiles during the upload. The activation waits for that compilation, and reports its errors.
+    let before = node.replica.views().latest();
     let (_, upgraded) = tokio::join!(node.replica.compile(&component), upgrade);
     let upgraded = upgraded.map(|reply| Activated::from(&reply));
+    let after = node.replica.views().latest();
+    if let Ok(Activated { plugin, .. }) = &upgraded
+        && let (Ok(ran), Some(running)) = (
+            before.plugins().steps(plugin),
+            after.catalogue().plugin(plugin),
+        )
+    {
+        for step in running.steps().edited(&ran) {
+            let text = format!(
+                "the step {step} has run already, so its edit has no effect here; start again with --fresh"
+            );
+            print::warning(source.path(), &text);
+        }
+    }
     match &upgraded {
         Ok(activated) => print::taken_up(activated),
         Err(error) => print::not_taken_up(error, is_copy),

@@ -246,7 +246,8 @@ pub(super) fn taken_up(activated: &Activated) {
 pub(super) fn not_taken_up(error: &CallError, is_copy: bool) {
     let advice = if is_copy {
         "; the copy's data are unchanged"
-    } else if matches!(error, CallError::Rejected(it) if has_code(it, UNREADABLE_STATE)) {
+    } else if matches!(error, CallError::Rejected(it) if [UNREADABLE_STATE, "incompatible_schema"].iter().any(|code| has_code(it, code)))
+    {
         "; or start again with --fresh, without the old state"
     } else {
         ""

@@ -46,6 +46,12 @@ impl Service {
                 let options = options.skipping_invariants(skip_invariants);
                 Response::DryRunReport(self.dry_run(component, last, options).await?.into())
             }
+            MigrationRequest::Steps { plugin } => {
+                let steps = self.current_view().await?.plugins().steps(&plugin);
+                Response::Steps(
+                    steps.map_err(|fault| unreadable(fault, "the steps cannot be read"))?,
+                )
+            }
             MigrationRequest::AwaitsVerdict { plugin } => {
                 let view = self.current_view().await?;
                 let waits = view.plugins().awaited_verdicts().any(|it| it.0 == plugin);

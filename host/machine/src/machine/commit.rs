@@ -226,7 +226,9 @@ impl Machine {
             match migrator.mirrored(installed, writes)? {
                 Ok(mirrored) => {
                     writes.extend(mirrored);
-                    part.halted = migrator.breaks_references(installed, writes)?.map(Halt::Failed);
+                    part.halted = migrator
+                        .breaks_references(installed, writes)?
+                        .map(Halt::Failed);
                 }
                 Err(halt) => part.halted = Some(halt),
             }

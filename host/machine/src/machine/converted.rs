@@ -42,7 +42,8 @@ impl Replay {
         let Some(old) = old.filter(|it| !next.reads_rows_of(&it.plugin)) else {
             return Ok(Ok(false));
         };
-        let chain = (!next.has_steps_of(&old.plugin)).then(|| history::chain_between(&old.plugin, next));
+        let chain =
+            (!next.has_steps_of(&old.plugin)).then(|| history::chain_between(&old.plugin, next));
         let chain = match chain {
             Some(None) => return Ok(Err("the version lacks a step that had run then".into())),
             Some(Some(chain)) if !chain.is_idle() => Some(Arc::new(chain)),
@@ -81,7 +82,12 @@ impl Replay {
         let mut converter = Converter::new(&mut migrator, old, &moving)?;
         match converted(&mut converter, (old, &moving), &record.effects) {
             Ok(changes) => record.effects.changes = changes,
-            Err(halt) => return Ok(Err(format!("its conversion fails: {}", halt.into_reason()?))),
+            Err(halt) => {
+                return Ok(Err(format!(
+                    "its conversion fails: {}",
+                    halt.into_reason()?
+                )));
+            }
         }
         Ok(Ok(true))
     }

@@ -227,7 +227,12 @@ impl Replay {
             return Ok(Err(rejection));
         }
         let (mut steps, mut bytes) = (0, 0);
-        let id = self.machine.state.catalogue.record(&name).map(|record| record.id);
+        let id = self
+            .machine
+            .state
+            .catalogue
+            .record(&name)
+            .map(|record| record.id);
         if let Some(id) = id {
             self.machine.migrator(&moment).prepare_dry_run(id)?;
         }
@@ -287,9 +292,17 @@ impl Replay {
                     let before = before.plugin.description();
                     before.reads_state_versions.contains(&schema_version)
                 };
-                let chain = self.conversion.as_ref().and_then(|it| it.moving.chain.as_ref());
-                let mut pending = plugin.steps.all().iter().filter(|it| chain.is_some_and(|chain| chain.steps.contains(&it.name)));
-                let is_reversible = chain.is_some() && pending.all(|it| plugin.steps.why_final(it).is_none());
+                let chain = self
+                    .conversion
+                    .as_ref()
+                    .and_then(|it| it.moving.chain.as_ref());
+                let mut pending = plugin
+                    .steps
+                    .all()
+                    .iter()
+                    .filter(|it| chain.is_some_and(|chain| chain.steps.contains(&it.name)));
+                let is_reversible =
+                    chain.is_some() && pending.all(|it| plugin.steps.why_final(it).is_none());
                 let way = if is_reversible || before.is_some_and(|before| reads(&before)) {
                     "a migration"
                 } else {

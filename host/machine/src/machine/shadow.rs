@@ -34,7 +34,11 @@ impl Conversion {
     pub(super) fn of(state: &State, id: u32) -> Option<Self> {
         let mut moving = state.migrations.get(&id)?.clone();
         moving.row.gate = Some(Gate::Reached);
-        moving.row.accounting.iter_mut().for_each(|it| it.takes_samples = false);
+        moving
+            .row
+            .accounting
+            .iter_mut()
+            .for_each(|it| it.takes_samples = false);
         if let Some(partial) = &mut moving.row.partial {
             partial.is_filling = false;
         }

@@ -12,7 +12,6 @@ use hostd_store::{Key, Table, WriteSet};
 use super::shadow::{differing, put_with_entries};
 use super::{Applied, CallRecord, Replay, TurnEnds};
 use crate::data::tables::indexes::Indexes;
-use crate::plugins::migrations::commands::convert::Halt;
 use crate::view::View;
 use crate::{Fault, Position};
 

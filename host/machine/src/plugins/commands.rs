@@ -94,6 +94,24 @@ impl Machine {
         }
     }
 
+    /// For tests of a plugin: runs one of its steps on rows in typed JSON, each with its table, and returns all rows after
+    /// it. No row of the state changes.
+    ///
+    /// # Errors
+    /// The inner one says why the step fails.
+    pub fn try_step(
+        &mut self,
+        (plugin, step): (&str, &str),
+        rows: &[(String, serde_json::Value)],
+    ) -> Result<Result<Vec<(String, serde_json::Value)>, String>, Fault> {
+        let moment = Moment {
+            revision: hostd_protocol::Revision::default(),
+            now: self.time(),
+            seed: &[0; 16],
+        };
+        self.migrator(&moment).try_step(plugin, step, rows)
+    }
+
     /// Installs a component that comes in one piece: the file that a node was started with.
     #[hostd_planted::site("revive-removed")]
     pub(crate) fn install_at_once(

@@ -8,8 +8,8 @@ use hostd_protocol::{
 use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::catalogue::{Installed, Record};
-use super::migrations::{self, Phase};
 use super::migrations::history::History;
+use super::migrations::{self, Phase};
 use super::writers::{self, Takeover};
 use crate::Fault;
 use crate::access::policy::{self, Action};
@@ -94,7 +94,9 @@ impl<'a> PluginsReader<'a> {
         let record = self.view.catalogue.record(plugin);
         let history = record.map(|it| History::of(&self.view.layers, it.id));
         let mut steps = history.transpose()?.unwrap_or_default().steps;
-        steps.iter_mut().for_each(|it| it.time = self.view.date(it.time));
+        for step in &mut steps {
+            step.time = self.view.date(step.time);
+        }
         Ok(steps)
     }
 
@@ -161,20 +163,31 @@ impl<'a> PluginsReader<'a> {
         let next = plugin.description();
         let (view, record) = (self.view, self.view.catalogue.record(&next.name));
         let migrates = record.is_some_and(|record| {
-            !record.is_read_by(next, &view.usage) && next.migrates_state_versions.contains(&record.state_version)
+            !record.is_read_by(next, &view.usage)
+                && next.migrates_state_versions.contains(&record.state_version)
         });
-        let has_history = |it: &&Record| view.cluster_version() >= VERSION_STEPS && it.usage(&view.usage).keys > 0;
+        let has_history = |it: &&Record| {
+            view.cluster_version() >= VERSION_STEPS && it.usage(&view.usage).keys > 0
+        };
         let review = record.filter(has_history).map(|record| {
             // Only a kept version can come back by a rollback. Its activation says whether it is one.
             let reverts = record.keeps(&plugin.digest());
-            History::review((&view.layers, &view.catalogue), record, (plugin, migrates), reverts)
+            History::review(
+                (&view.layers, &view.catalogue),
+                record,
+                (plugin, migrates),
+                reverts,
+            )
         });
         let review = review.transpose()?.unwrap_or_default();
         if review.report.has(hostd_schema::Severity::Misreads) {
             // Without the right steps, the differences of the tables mean nothing.
             return Ok(review.report);
         }
-        let (chain, accounts) = (review.chain.as_deref(), view.cluster_version() >= VERSION_ACCOUNTING);
+        let (chain, accounts) = (
+            review.chain.as_deref(),
+            view.cluster_version() >= VERSION_ACCOUNTING,
+        );
         let check = |keep_old_values| {
             let mut options = UpgradeOptions::default();
             options.keep_old_values = keep_old_values;
@@ -184,7 +197,12 @@ impl<'a> PluginsReader<'a> {
                 chain,
                 options: accounts.then_some(options),
             };
-            writers::check(&view.layers, &view.catalogue, takeover, view.cluster_version())
+            writers::check(
+                &view.layers,
+                &view.catalogue,
+                takeover,
+                view.cluster_version(),
+            )
         };
         // The operator has not chosen yet what becomes of removed values, so one way that works is enough.
         let mut report = check(true)?;
@@ -227,7 +245,10 @@ impl<'a> PluginsReader<'a> {
                 other.version, record.state_version
             )
         } else if !version.needs_no_step_after(&installed.plugin) {
-            format!("version {} has other steps than the cluster has run; add the {added} to a version with the same", other.version)
+            format!(
+                "version {} has other steps than the cluster has run; add the {added} to a version with the same",
+                other.version
+            )
         } else {
             return Ok(record);
         };

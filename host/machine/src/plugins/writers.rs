@@ -241,7 +241,12 @@ pub(crate) fn check(
     takeover: Takeover<'_>,
     cluster_version: u32,
 ) -> Result<Report, Fault> {
-    let Takeover { next, migrates, chain, options } = takeover;
+    let Takeover {
+        next,
+        migrates,
+        chain,
+        options,
+    } = takeover;
     let accounts = options.is_some();
     let name = &next.description().name;
     let Some(record) = catalogue.record(name) else {
@@ -327,15 +332,19 @@ pub(crate) fn take_over(
             is_rewritten(&table.prefix())
                 || transition.is_some_and(|it| it.is_converted(&table.name))
         }
-        (None, job) => transition.iter().flat_map(|it| &it.new.conversions).any(|one| {
-            one.job.as_ref() == job.map(|job| &job.name)
-                && migrated_from.is_some_and(|version| one.converts(version))
-        }),
+        (None, job) => transition
+            .iter()
+            .flat_map(|it| &it.new.conversions)
+            .any(|one| {
+                one.job.as_ref() == job.map(|job| &job.name)
+                    && migrated_from.is_some_and(|version| one.converts(version))
+            }),
     };
     let (mut writes, mut narrowed) = (Writes::new(), Vec::new());
     for (key, shape) in all(layers, record.id)? {
         let prefix = Shape::prefix_of(&shape).unwrap_or_default();
-        let is_checked = migration.is_some_and(|(_, it)| it.row.passes(&prefix) && !it.row.replaces(&prefix));
+        let is_checked =
+            migration.is_some_and(|(_, it)| it.row.passes(&prefix) && !it.row.replaces(&prefix));
         let is_used = is_in_use(layers, record, &shape)?;
         if is_checked || is_converted(&shape) || !is_used {
             writes.insert(key, None);

@@ -174,7 +174,9 @@ impl Engine {
         mark_secrets(&mut description, &schema);
         let declared = self.declarations(&built, &description)?;
         schema.declare_blocking(&declared.blocking);
-        let steps = imports.has("migrations").then(|| steps(file, &declared.schema, &mut schema));
+        let steps = imports
+            .has("migrations")
+            .then(|| steps(file, &declared.schema, &mut schema));
         let steps = steps.transpose().map_err(PluginError::Schema)?;
 
         let (schema, exported) = (Arc::new(schema), &declared.schema);

@@ -170,15 +170,16 @@ impl State {
             engine.check_supported(asked)?;
             Engine::check_limits(&limits)?;
         }
+        let catalogue = match plugins {
+            Some(plugins) => plugins,
+            None => Arc::new(Catalogue::load(engine, &layers, &limits)?),
+        };
         let mut state = Self {
             position: checkpoint.position,
             checkpoint: checkpoint.position.map(|position| position.index),
             sessions: Sessions::load(&layers)?,
-            catalogue: match plugins {
-                Some(plugins) => plugins,
-                None => Arc::new(Catalogue::load(engine, &layers, &limits)?),
-            },
             migrations: Arc::new(migrations::load(engine, &layers, &catalogue)?),
+            catalogue,
             kept: Arc::new(KeptRows::load(&layers)?),
             erasure: Arc::new(Rounds::load(&layers)?),
             policy: Arc::new(System::policy(&layers)?),

@@ -270,6 +270,9 @@ impl Request {
                 MigrationRequest::AwaitsVerdict { .. } => {
                     declare(Observe, Read, "migration phase").sent_since(VERDICTS)
                 }
+                MigrationRequest::Steps { .. } => {
+                    declare(Observe, Read, "migration status").sent_since(STEPS)
+                }
                 MigrationRequest::Report { .. } => {
                     declare(Observe, Read, "migration report").sent_since(MIGRATIONS)
                 }

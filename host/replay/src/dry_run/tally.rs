@@ -58,7 +58,8 @@ impl Tally {
             plugin: name.clone(),
             present,
             candidate: described.version.clone(),
-            same_layout: described.state_version == layout,
+            same_layout: described.state_version == layout
+                && (before.catalogue().plugin(name)).is_some_and(|it| candidate.reads_rows_of(it)),
             takes_over: taken.clone().unwrap_or_default(),
             ..DryRun::default()
         };

@@ -18,9 +18,9 @@ use crate::steps::Chain;
 use crate::{Language, Schema};
 use callers::Callers;
 pub use calls::Plugins;
-pub use once::{Declarations, Once, Past};
-pub(crate) use difference::{Difference, tagged_differences};
 pub(crate) use difference::name as type_name;
+pub(crate) use difference::{Difference, tagged_differences};
+pub use once::{Declarations, Once, Past};
 
 /// A report has at most so many findings of each severity.
 const FINDINGS_MAX: usize = 200;

@@ -49,7 +49,11 @@ impl Declarations<'_> {
         let known = self.reads.iter().chain(self.migrates);
         let mut all: Vec<_> = known.map(|it| (*it, String::new())).collect();
         for &version in self.migrates {
-            let own = self.schema.conversions.iter().filter(|it| it.converts(version));
+            let own = self
+                .schema
+                .conversions
+                .iter()
+                .filter(|it| it.converts(version));
             let others = (!self.converts_only_listed).then(|| OTHERS.to_owned());
             let subjects = own.filter_map(Conversion::subject).chain(others);
             all.extend(subjects.map(|it| (version, it)));
@@ -103,11 +107,14 @@ pub struct Once<'a> {
 
 impl Once<'_> {
     /// Adds what it finds to a report.
-    #[hostd_planted::site("convert-twice")]
     pub fn check(&self, report: &mut Report) {
         let (next, present) = (&self.next, self.present);
         let declared = next.declared();
-        let declared: Vec<_> = declared.iter().filter(|it| self.has_rows(&it.1)).cloned().collect();
+        let declared: Vec<_> = declared
+            .iter()
+            .filter(|it| self.has_rows(&it.1))
+            .cloned()
+            .collect();
         let reads = next.version == present || next.reads.contains(&present);
         self.find_skipped(&declared, reads, report);
         if !reads && next.migrates.contains(&present) {
@@ -135,7 +142,8 @@ impl Once<'_> {
         let from = |version| language.from_versions(version);
         for one @ (version, subject) in declared.iter().filter(|it| it.0 < self.next.version) {
             let runs = !reads && count(declared, &(present, subject.clone())) > 0;
-            let skipped = format!("has a conversion from schema version {version} that would never run");
+            let skipped =
+                format!("has a conversion from schema version {version} that would never run");
             let (severity, change, advice) = if *version < present {
                 let is_superseded = past.iter().any(|it| it.0 > *version && it.1 == *subject);
                 if self.has_run
@@ -157,7 +165,9 @@ impl Once<'_> {
                 if !reads || self.past.lowered_from.is_some() {
                     continue;
                 }
-                let advice = format!("remove {present} from the versions that the plugin reads, or remove the conversion");
+                let advice = format!(
+                    "remove {present} from the versions that the plugin reads, or remove the conversion"
+                );
                 (Severity::Misreads, skipped, advice)
             } else if self.past.lowered_from.is_some_and(|it| *version < it) {
                 continue;
@@ -165,7 +175,10 @@ impl Once<'_> {
                 let Some(severity) = self.risk_of_shortcut(*version, subject) else {
                     continue;
                 };
-                let change = format!("goes from schema version {present} to {} with one conversion", self.next.version);
+                let change = format!(
+                    "goes from schema version {present} to {} with one conversion",
+                    self.next.version
+                );
                 let advice = format!(
                     "that with {} does not run, so the one with {} must do its work too; otherwise first deploy the commit \
                      with schema version {version}",
@@ -191,22 +204,37 @@ impl Once<'_> {
         let schema = self.next.schema;
         let mut all = schema.conversions.iter();
         let later = all.find(|it| {
-            it.subject().is_some_and(|it| it == subject) && it.converts(version) && !it.converts(self.present)
+            it.subject().is_some_and(|it| it == subject)
+                && it.converts(version)
+                && !it.converts(self.present)
         })?;
         let table = later.into.as_ref().and_then(|it| schema.table(it));
-        let is_same = table.is_some_and(|it| differences((schema, &later.old), (schema, &it.row), Encoding::Tagged).is_empty());
-        Some(if is_same { Severity::Breaks } else { Severity::Warning })
+        let is_same = table.is_some_and(|it| {
+            differences((schema, &later.old), (schema, &it.row), Encoding::Tagged).is_empty()
+        });
+        Some(if is_same {
+            Severity::Breaks
+        } else {
+            Severity::Warning
+        })
     }
 
     fn find_repeated(&self, report: &mut Report) {
         let (present, language) = (self.present, self.language);
         if let Some(peak) = self.past.lowered_from.filter(|it| *it > present) {
-            let change = format!("would run on data that have had schema version {peak} already, and convert them twice");
+            let change = format!(
+                "would run on data that have had schema version {peak} already, and convert them twice"
+            );
             let advice = format!(
                 "a version in between has used them unchanged. To do the same, add {} beside the migration",
                 language.reads(present)
             );
-            report.add(Severity::Misreads, format!("the migration from schema version {present}"), &change, &advice);
+            report.add(
+                Severity::Misreads,
+                format!("the migration from schema version {present}"),
+                &change,
+                &advice,
+            );
         }
         let Some(running) = &self.running else { return };
         for conversion in self.running_now() {
@@ -217,10 +245,14 @@ impl Once<'_> {
                 let mut all = running.schema.conversions.iter();
                 version < present
                     && conversion.converts(version)
-                    && all.any(|it| it.converts(version) && self.may_be_same(running.schema, it, conversion))
+                    && all.any(|it| {
+                        it.converts(version) && self.may_be_same(running.schema, it, conversion)
+                    })
             });
             if let Some(version) = earlier {
-                let change = format!("has a conversion that may be the one from schema version {version}, and would run again");
+                let change = format!(
+                    "has a conversion that may be the one from schema version {version}, and would run again"
+                );
                 let advice = format!(
                     "remove it if it has run; if it is a new one, give it {} and no other version",
                     language.from_versions(present)
@@ -237,10 +269,18 @@ impl Once<'_> {
         let table = earlier.into.as_ref().and_then(|it| schema.table(it));
         let is_shared = table.is_some_and(|it| compare((schema, &it.row)).is_empty());
         (earlier.subject(), &earlier.into) == (conversion.subject(), &conversion.into)
-            && compare((self.next.schema, &conversion.old)).iter().all(|(path, it)| match it {
-                Difference::Retyped { .. } | Difference::RequiredFieldAdded | Difference::Moved { .. } => false,
-                _ => is_shared || path.contains('.') || matches!(it, Difference::VariantAdded(_) | Difference::Unknown),
-            })
+            && compare((self.next.schema, &conversion.old))
+                .iter()
+                .all(|(path, it)| match it {
+                    Difference::Retyped { .. }
+                    | Difference::RequiredFieldAdded
+                    | Difference::Moved { .. } => false,
+                    _ => {
+                        is_shared
+                            || path.contains('.')
+                            || matches!(it, Difference::VariantAdded(_) | Difference::Unknown)
+                    }
+                })
     }
 
     fn find_emptied(&self, report: &mut Report) {
@@ -250,7 +290,8 @@ impl Once<'_> {
             let Some(into) = own.find_map(|it| it.into.as_ref()) else {
                 continue;
             };
-            if !self.has_rows(&place) || self.running_now().any(|it| it.into.as_ref() == Some(name)) {
+            if !self.has_rows(&place) || self.running_now().any(|it| it.into.as_ref() == Some(name))
+            {
                 continue;
             }
             let change = format!("would lose all rows to the table {into}");

@@ -471,7 +471,11 @@ impl Transition<'_> {
     }
 
     /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.
-    pub fn refusal(self, Ledger { report, wipes }: &Ledger, declaration: Declaration<'_>) -> Option<String> {
+    pub fn refusal(
+        self,
+        Ledger { report, wipes }: &Ledger,
+        declaration: Declaration<'_>,
+    ) -> Option<String> {
         let is_loss = |counts: &Counts| counts.lost > 0 && !counts.declared;
         let (mut places, mut losses) = (Vec::new(), Vec::new());
         for (name, table) in &report.tables {

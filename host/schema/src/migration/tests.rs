@@ -191,6 +191,9 @@ fn a_misspelt_field_of_a_rename_is_breaking_and_advice_is_in_the_language_of_the
             accounts: true,
             erases: false,
             knows_defaults: false,
+            knows_steps: false,
+            chain: None,
+            next_state_version: 2,
             removed: None,
             language,
         };

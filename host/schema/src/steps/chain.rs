@@ -203,7 +203,8 @@ impl Chain {
             _ => None,
         });
         let makes_ids = lanes.any(|it| {
-            matches!(it.source, Source::Seeds(_)) || it.stages.iter().any(|it| it.function.is_some())
+            matches!(it.source, Source::Seeds(_))
+                || it.stages.iter().any(|it| it.function.is_some())
         });
         let key = |schema: &Schema, name| Some(schema.table(name)?.key.clone());
         let keeps_key = origin.and_then(|it| key(&self.old, it)) == key(&self.schema, table);
@@ -314,7 +315,10 @@ impl Builder<'_> {
     fn assume(&mut self, recorded: &[crate::Table], step: &Step) {
         for change in &step.tables {
             let parents = change.lookups.values().map(|it| &*it.table);
-            for name in parents.chain(change.fill_from.as_deref()).chain([change.old_name()]) {
+            for name in parents
+                .chain(change.fill_from.as_deref())
+                .chain([change.old_name()])
+            {
                 if let Some(table) = recorded.iter().find(|it| it.name == name)
                     && self.flows.iter().all(|it| it.name != name)
                 {
@@ -332,7 +336,11 @@ impl Builder<'_> {
     fn step(&mut self, step: &Step, number: usize) {
         let is_up = self.direction == Direction::Up;
         let reads_others = |it: &TableChange| it.fill_from.is_some() || !it.lookups.is_empty();
-        let before = step.tables.iter().any(reads_others).then(|| self.flows.clone());
+        let before = step
+            .tables
+            .iter()
+            .any(reads_others)
+            .then(|| self.flows.clone());
         let mut changed = Vec::new();
         for change in &step.tables {
             let names = [change.old_name(), &change.table];
@@ -341,7 +349,8 @@ impl Builder<'_> {
             let mut flow = at.map(|at| self.flows.remove(at)).unwrap_or_default();
             match (change.action, is_up) {
                 (TableAction::Erase, _) => {
-                    self.erased.insert(flow.origin.unwrap_or_else(|| from.into()));
+                    self.erased
+                        .insert(flow.origin.unwrap_or_else(|| from.into()));
                     continue;
                 }
                 (TableAction::Remove, true) => continue,
@@ -369,7 +378,8 @@ impl Builder<'_> {
             changed.push(flow);
         }
         // A table that was deployed without a step can have the name that another one gets.
-        self.flows.retain(|it| changed.iter().all(|new| new.name != it.name));
+        self.flows
+            .retain(|it| changed.iter().all(|new| new.name != it.name));
         self.flows.extend(changed);
     }
 
@@ -381,7 +391,8 @@ impl Builder<'_> {
         others: &[Flow],
     ) {
         let (schema, is_up) = (&self.schema, self.direction == Direction::Up);
-        let mut sides = [&change.before, &change.after].map(|it| imported_fields(it, &number.to_string()));
+        let mut sides =
+            [&change.before, &change.after].map(|it| imported_fields(it, &number.to_string()));
         let mut stages = [Direction::Up, Direction::Down].map(|it| self.stage(step, change, it));
         if !is_up {
             sides.reverse();
@@ -398,7 +409,8 @@ impl Builder<'_> {
             }
         }
         let old = flow.fields.clone();
-        flow.fields.retain(|it| !has(&before, &it.name) && !has(&after, &it.name));
+        flow.fields
+            .retain(|it| !has(&before, &it.name) && !has(&after, &it.name));
         flow.fields.extend(after.iter().cloned());
         flow.seen.extend(after.iter().map(|it| it.name.clone()));
         let when = &format!("in the step {}", step.name);
@@ -409,7 +421,10 @@ impl Builder<'_> {
             let kept = old.iter().find(|it| it.name == source(&field.name));
             let found = set.iter().find(|it| it.name == field.name).or(kept)?;
             let name = field.name.clone();
-            Some(Field { name, ..found.clone() })
+            Some(Field {
+                name,
+                ..found.clone()
+            })
         });
         let (found, new): (Vec<_>, _) = (found.collect(), flow.fields.clone());
         flow.require_readable(schema, [&found, &new], when);
@@ -419,39 +434,81 @@ impl Builder<'_> {
             flow.change(Work::Patch);
         }
         let is_kept = |name: &str| flow.fields.iter().any(|it| source(&it.name) == name);
-        let gone = old.iter().map(|it| it.name.clone()).filter(|it| !is_kept(it));
-        let nested = differences.into_iter().filter(|it| it.1 == Difference::FieldRemoved);
-        let is_renamed = |path: &String| back.old_names.keys().any(|it| it.rsplit('.').next() == path.rsplit('.').next());
-        let gone: Vec<_> = gone.chain(nested.map(|it| it.0).filter(|it| !is_renamed(it))).collect();
+        let gone = old
+            .iter()
+            .map(|it| it.name.clone())
+            .filter(|it| !is_kept(it));
+        let nested = differences
+            .into_iter()
+            .filter(|it| it.1 == Difference::FieldRemoved);
+        let is_renamed = |path: &String| {
+            back.old_names
+                .keys()
+                .any(|it| it.rsplit('.').next() == path.rsplit('.').next())
+        };
+        let gone: Vec<_> = gone
+            .chain(nested.map(|it| it.0).filter(|it| !is_renamed(it)))
+            .collect();
         if change.convert {
             flow.require_readable(schema, [&old, &input], when);
-            flow.change(if gone.is_empty() { Work::Patch } else { Work::Copy });
+            flow.change(if gone.is_empty() {
+                Work::Patch
+            } else {
+                Work::Copy
+            });
         }
-        for path in gone.iter().filter(|it| is_up && !(change.convert && has(&input, it))) {
+        for path in gone
+            .iter()
+            .filter(|it| is_up && !(change.convert && has(&input, it)))
+        {
             flow.drop(path);
             let advice = "its values are erased with the migration of its table";
             flow.note(Severity::Breaks, path, "is removed".into(), advice);
         }
-        for path in change.drops.iter().map(String::as_str).chain(change.deletes_rows.then_some("")) {
+        for path in change
+            .drops
+            .iter()
+            .map(String::as_str)
+            .chain(change.deletes_rows.then_some(""))
+        {
             flow.drop(path);
         }
         if !stage.old_names.is_empty() {
             flow.change(Work::Copy);
         }
-        let origin = |it: &Field| Some((it.name.clone(), flow.origins.get(&source(&it.name))?.clone()));
+        let origin = |it: &Field| {
+            Some((
+                it.name.clone(),
+                flow.origins.get(&source(&it.name))?.clone(),
+            ))
+        };
         flow.origins = flow.fields.iter().filter_map(origin).collect();
         stage.after.clone_from(&flow.fields);
-        if let Some(source) = others.iter().find(|it| Some(&it.name) == change.fill_from.as_ref() && is_up) {
+        if let Some(source) = others
+            .iter()
+            .find(|it| Some(&it.name) == change.fill_from.as_ref() && is_up)
+        {
             let mut fill = stage.clone();
             fill.is_fill = true;
             fill.lookups = self.parents(flow, change, [&source.fields, &input], others);
             flow.require_readable(schema, [&source.fields, &input], when);
-            let (set, new) = (fill.function.clone().unwrap_or_default().1, flow.fields.clone());
+            let (set, new) = (
+                fill.function.clone().unwrap_or_default().1,
+                flow.fields.clone(),
+            );
             flow.require_readable(schema, [&set, &new], when);
-            flow.findings.extend(source.findings.iter().filter(|it| it.severity == Severity::Misreads).cloned());
+            flow.findings.extend(
+                source
+                    .findings
+                    .iter()
+                    .filter(|it| it.severity == Severity::Misreads)
+                    .cloned(),
+            );
             flow.change(Work::Copy);
             stage.function = None;
-            flow.lanes.iter_mut().for_each(|it| it.stages.push(stage.clone()));
+            flow.lanes
+                .iter_mut()
+                .for_each(|it| it.stages.push(stage.clone()));
             for mut lane in source.lanes.iter().cloned() {
                 lane.is_fill = true;
                 lane.stages.push(fill.clone());
@@ -467,11 +524,18 @@ impl Builder<'_> {
         }
         back.after = old;
         stage.back = (!is_up || back.function.is_some()).then(|| Box::new(back));
-        flow.lanes.iter_mut().for_each(|it| it.stages.push(stage.clone()));
+        flow.lanes
+            .iter_mut()
+            .for_each(|it| it.stages.push(stage.clone()));
     }
 
     /// A stage without its fields and look-ups, and the fields that its function takes.
-    fn stage(&self, step: &Step, change: &TableChange, direction: Direction) -> (Stage, Vec<Field>) {
+    fn stage(
+        &self,
+        step: &Step,
+        change: &TableChange,
+        direction: Direction,
+    ) -> (Stage, Vec<Field>) {
         let function = self.steps.function(step, change, direction);
         let fields = |ty| match self.schema.resolve(&imported(ty, "code")) {
             Type::Record(fields) => fields.clone(),
@@ -489,7 +553,10 @@ impl Builder<'_> {
             drops: change.drops.clone(),
             ..Stage::default()
         };
-        (stage, function.map(|it| fields(&it.1.input)).unwrap_or_default())
+        (
+            stage,
+            function.map(|it| fields(&it.1.input)).unwrap_or_default(),
+        )
     }
 
     /// The look-ups of a function that takes `input`, for rows with the fields `child`.
@@ -512,7 +579,8 @@ impl Builder<'_> {
                 _ => Vec::new(),
             };
             let mut stages = parent.lanes.iter().flat_map(|it| &it.stages);
-            let problem = if used.is_empty() || by.len() != parent.key.len() || find(name).is_some() {
+            let problem = if used.is_empty() || by.len() != parent.key.len() || find(name).is_some()
+            {
                 let advice = "the function's input needs an optional record of that name, which no field of the table has, and \
                               `fields` one field for each of the other table's key";
                 Some(advice.to_owned())
@@ -525,8 +593,18 @@ impl Builder<'_> {
                 flow.note(Severity::Misreads, "", change, &advice);
                 continue;
             }
-            flow.require_readable(&self.schema, [&parent.fields, &used], &format!("in the look-up {name}"));
-            flow.findings.extend(parent.findings.iter().filter(|it| it.severity == Severity::Misreads).cloned());
+            flow.require_readable(
+                &self.schema,
+                [&parent.fields, &used],
+                &format!("in the look-up {name}"),
+            );
+            flow.findings.extend(
+                parent
+                    .findings
+                    .iter()
+                    .filter(|it| it.severity == Severity::Misreads)
+                    .cloned(),
+            );
             parents.push(Parent {
                 name: name.clone(),
                 by,
@@ -591,7 +669,10 @@ impl Builder<'_> {
                 *work = flow.work.max(*work);
             }
             chain.findings.extend(flow.findings);
-            let into = |lane| Lane { into: flow.name.clone(), ..lane };
+            let into = |lane| Lane {
+                into: flow.name.clone(),
+                ..lane
+            };
             chain.lanes.extend(flow.lanes.into_iter().map(into));
         }
         for table in &old.tables {
@@ -611,14 +692,25 @@ impl Builder<'_> {
             }
         }
         for name in self.erased {
-            let mut flow = Flow { name, ..Flow::default() };
+            let mut flow = Flow {
+                name,
+                ..Flow::default()
+            };
             if old.table(&flow.name).is_some() {
-                flow.note(Severity::Breaks, "", "is erased".into(), "its rows are deleted for good");
+                flow.note(
+                    Severity::Breaks,
+                    "",
+                    "is erased".into(),
+                    "its rows are deleted for good",
+                );
             }
             chain.findings.extend(flow.findings);
             chain.work.insert(flow.name, Work::Copy);
         }
-        chain.schema = Schema { conversions, ..self.schema };
+        chain.schema = Schema {
+            conversions,
+            ..self.schema
+        };
         chain
     }
 
@@ -627,24 +719,38 @@ impl Builder<'_> {
         let (schema, fields) = (&self.schema, flow.fields.clone());
         flow.require_readable(schema, [&fields, schema.row_fields(next)], "without a step");
         if flow.key != next.key {
-            let change = format!("has the primary key ({}) without a step", next.key.join(", "));
-            flow.note(Severity::Misreads, "", change, "write one with `hostctl migration new NAME`");
+            let change = format!(
+                "has the primary key ({}) without a step",
+                next.key.join(", ")
+            );
+            flow.note(
+                Severity::Misreads,
+                "",
+                change,
+                "write one with `hostctl migration new NAME`",
+            );
         }
-        let found = tagged_differences((schema, &Type::Record(fields.clone())), (schema, &next.row));
+        let found =
+            tagged_differences((schema, &Type::Record(fields.clone())), (schema, &next.row));
         for (path, _) in found.iter().filter(|it| it.1 == Difference::FieldRemoved) {
             let advice = "its values are erased with the migration of its table; to rename it, run `hostctl migration new NAME`";
             flow.note(Severity::Breaks, path, "is removed".into(), advice);
         }
         if self.direction == Direction::Down {
             // The same check as for a step: what the old version has no field for, it would lose.
-            let back = Stage { after: fields, ..Stage::default() };
+            let back = Stage {
+                after: fields,
+                ..Stage::default()
+            };
             let stage = Stage {
                 table: flow.name.clone(),
                 after: schema.row_fields(next).to_vec(),
                 back: Some(Box::new(back)),
                 ..Stage::default()
             };
-            flow.lanes.iter_mut().for_each(|it| it.stages.push(stage.clone()));
+            flow.lanes
+                .iter_mut()
+                .for_each(|it| it.stages.push(stage.clone()));
         }
     }
 }
@@ -655,7 +761,10 @@ fn last_name(path: &str) -> &str {
 
 /// A path after the renames of a change.
 fn new_path(change: &TableChange, path: &str) -> String {
-    let name = change.rename.get(path).map_or(last_name(path), String::as_str);
+    let name = change
+        .rename
+        .get(path)
+        .map_or(last_name(path), String::as_str);
     match path.rsplit_once('.') {
         Some((outer, _)) => format!("{}.{name}", new_path(change, outer)),
         None => name.to_owned(),

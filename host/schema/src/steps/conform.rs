@@ -69,12 +69,9 @@ impl Conform<'_> {
                 return Err(Invalid::missing(&field.name));
             }
             out.extend(tag(&field.name));
-            push_child(out, |out| match found {
-                Some(value) => self.value(ty, value, (&path, depth + 1), out),
-                None => {
-                    out.extend(default.unwrap_or_default());
-                    Ok(())
-                }
+            push_child(out, |out| {
+                out.extend(default.unwrap_or_default());
+                found.map_or(Ok(()), |it| self.value(ty, it, (&path, depth + 1), out))
             })
             .map_err(|invalid| invalid.within(&field.name))?;
         }
@@ -99,12 +96,10 @@ impl Conform<'_> {
             }
             Type::Enum(variants) => {
                 let (stored, value) = bytes.split_first_chunk().ok_or_else(malformed)?;
-                let find = |variant| {
-                    let Variant { name, .. } = variant;
-                    let (path, name) = self.member(path, name);
+                let found = variants.iter().find_map(|variant| {
+                    let (path, name) = self.member(path, &variant.name);
                     (tag(name?) == *stored).then_some((variant, path))
-                };
-                let found: Option<(&Variant, _)> = variants.iter().find_map(find);
+                });
                 let (variant, path) =
                     found.ok_or_else(|| Invalid::new("has a variant that is removed"))?;
                 out.extend(tag(&variant.name));

@@ -1,5 +1,5 @@
 //! Named steps of migrations. `document` is their format, and `recorded` the tables that they lead to. `chain` composes those
-//! that a cluster lacks, `run` takes a row through them, and `conform` gives it the form of a type.
+//! that a cluster lacks, `run` takes a row through them, and `conform` gives it the form of a type. `trial` runs a step for a test.
 
 mod chain;
 mod conform;
@@ -8,9 +8,11 @@ mod recorded;
 mod run;
 #[cfg(test)]
 mod tests;
+mod trial;
 
 use std::collections::BTreeSet;
 
+use hostd_protocol::migration::RanStep;
 use serde::Deserialize;
 
 pub use self::chain::{Chain, Work};
@@ -100,8 +102,15 @@ impl Steps {
         })
     }
 
+    /// The names of those that a cluster has run with other files.
+    pub fn edited<'a>(&'a self, ran: &'a [RanStep]) -> impl Iterator<Item = &'a str> {
+        self.names().zip(ran).filter_map(|((name, checksum), ran)| {
+            let are_known = !checksum.is_empty() && !ran.checksum.is_empty();
+            (are_known && ran.name == name && ran.checksum != checksum).then_some(name)
+        })
+    }
+
     /// Compares them with the names of the steps that a cluster has run on its data.
-    #[hostd_planted::site("count-steps")]
     pub fn standing(&self, ran: &[&str]) -> Standing {
         let own: Vec<_> = self.names().map(|it| it.0).collect();
         let same = own.iter().zip(ran).take_while(|it| it.0 == it.1).count();
@@ -300,7 +309,8 @@ impl Steps {
             let is_plain = change.seed.is_empty() && !change.has_code();
             return is_plain.then_some(()).ok_or("it is removed".into());
         };
-        if table.key.is_empty() || (table.key.iter()).any(|it| recorded.field(table, it).is_none()) {
+        if table.key.is_empty() || (table.key.iter()).any(|it| recorded.field(table, it).is_none())
+        {
             return Err("`key` must name the fields of its primary key".into());
         }
         seed_rows(recorded, change).map(drop)

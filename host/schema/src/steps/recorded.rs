@@ -22,7 +22,9 @@ pub(super) fn imported(ty: &Type, origin: &str) -> Type {
             Type::Map(key, value) => [key, value].into_iter().for_each(|it| mark(it, origin)),
             Type::Tuple(parts) => parts.iter_mut().for_each(|it| mark(it, origin)),
             Type::Record(fields) | Type::PackedRecord(fields) => {
-                fields.iter_mut().for_each(|it| mark(&mut it.ty, origin));
+                for field in fields {
+                    mark(&mut field.ty, origin);
+                }
             }
             Type::Enum(variants) | Type::PackedEnum(variants) => {
                 let types = variants.iter_mut().filter_map(|it| it.ty.as_mut());
@@ -49,8 +51,9 @@ impl Schema {
     /// Adds the named types of another document, under names that only this origin has.
     pub(super) fn import(&mut self, types: &BTreeMap<String, Type>, origin: &str) {
         let all = types.iter();
-        (self.types)
-            .extend(all.map(|(name, ty)| (format!("{name}{ORIGIN}{origin}"), imported(ty, origin))));
+        (self.types).extend(
+            all.map(|(name, ty)| (format!("{name}{ORIGIN}{origin}"), imported(ty, origin))),
+        );
     }
 
     /// The tables after these steps, with their keys and fields. See [`own_type_name`] for the names of its types.
@@ -107,7 +110,11 @@ impl Schema {
             (TableAction::Create, Some(old)) if old.key == change.key => old,
             (TableAction::Create, Some(_)) => return Err(format!("makes a second table {name}")),
             (TableAction::Change, Some(old)) => old,
-            (_, None) => return Err(format!("changes the table {name}, which does not exist then")),
+            (_, None) => {
+                return Err(format!(
+                    "changes the table {name}, which does not exist then"
+                ));
+            }
         };
         let mut fields = self.row_fields(&table).to_vec();
         for before in imported_fields(&change.before, origin) {
@@ -115,7 +122,9 @@ impl Schema {
                 Some(at) if self.stores_alike(&fields[at], &before) => drop(fields.remove(at)),
                 _ => {
                     let field = before.name;
-                    return Err(format!("changes {name}.{field}, which is not like that then"));
+                    return Err(format!(
+                        "changes {name}.{field}, which is not like that then"
+                    ));
                 }
             }
         }
@@ -145,6 +154,8 @@ impl Schema {
     fn stores_alike(&self, one: &Field, other: &Field) -> bool {
         let [one, other] = [one, other].map(|it| Type::Record(vec![it.clone()]));
         let found = crate::compare::tagged_differences((self, &one), (self, &other));
-        found.iter().all(|it| it.1 == crate::compare::Difference::NoLongerSecret)
+        found
+            .iter()
+            .all(|it| it.1 == crate::compare::Difference::NoLongerSecret)
     }
 }

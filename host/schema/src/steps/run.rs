@@ -6,6 +6,8 @@ use super::{Chain, Direction, Work};
 use crate::value::{self, push_child, tag, take_field};
 use crate::{Field, Invalid, Pair, Schema, key};
 
+type OwnedPair = (Vec<u8>, Vec<u8>);
+
 /// What the machine lends to a chain. Its errors are of type `E`, and a text is the reason why the migration fails.
 pub trait Environment<E> {
     /// Runs the function at this position of the plugin's list.
@@ -22,11 +24,11 @@ pub trait Environment<E> {
 #[derive(Debug, Default)]
 pub struct Converted {
     /// The row itself. `None` if it is deleted.
-    pub own: Option<(Vec<u8>, Vec<u8>)>,
+    pub own: Option<OwnedPair>,
     /// Whether the new version reads the same in the stored row, so that it needs no write.
     pub is_unchanged: bool,
     /// The rows that it adds to other tables.
-    pub filled: Vec<(Vec<u8>, Vec<u8>)>,
+    pub filled: Vec<OwnedPair>,
 }
 
 /// One row on its way.
@@ -47,12 +49,19 @@ impl Chain {
         let mut converted = Converted::default();
         let table = self.old.table_of(key).map(|it| it.0);
         let name = table.map_or("", |it| &it.name);
-        let next = self.schema.table_of(key).map(|it| self.schema.row_fields(it.0));
+        let next = self
+            .schema
+            .table_of(key)
+            .map(|it| self.schema.row_fields(it.0));
         let as_stored = || next.map(|it| self.schema.conform(it, row));
         let mut run = Run {
             chain: self,
             environment,
-            parents: Some(table.map(|it| self.referred_to(it, row)).unwrap_or_default()),
+            parents: Some(
+                table
+                    .map(|it| self.referred_to(it, row))
+                    .unwrap_or_default(),
+            ),
         };
         for lane in self.lanes_of(name) {
             let pairs = run.pairs(lane, row)?;
@@ -69,7 +78,8 @@ impl Chain {
             converted.own = next.map(|_| (key.to_vec(), row.to_vec()));
             converted.is_unchanged = true;
         } else if let Some((new_key, new)) = &converted.own {
-            converted.is_unchanged = new_key == key && as_stored().is_some_and(|it| it.as_ref() == Ok(new));
+            converted.is_unchanged =
+                new_key == key && as_stored().is_some_and(|it| it.as_ref() == Ok(new));
         }
         Ok(converted)
     }
@@ -78,7 +88,7 @@ impl Chain {
     pub fn seeds<E: From<String>>(
         &self,
         environment: &mut dyn Environment<E>,
-    ) -> Result<Vec<(Vec<u8>, Vec<u8>)>, E> {
+    ) -> Result<Vec<OwnedPair>, E> {
         let mut run = Run {
             chain: self,
             environment,
@@ -100,7 +110,11 @@ impl Chain {
         let sees = |parent: &Parent| {
             let lane = parent.stored_lane(self, key).filter(|_| rows[0] != rows[1]);
             lane.is_some_and(|lane| {
-                let seen = |row| self.schema.conform(&parent.used, &self.schema.conform(&lane.start, row).ok()?).ok();
+                let seen = |row| {
+                    self.schema
+                        .conform(&parent.used, &self.schema.conform(&lane.start, row).ok()?)
+                        .ok()
+                };
                 let is_moved = |it: &Stage| it.function.is_some() || !it.old_names.is_empty();
                 let [before, after] = rows.map(|it| it.and_then(seen));
                 before.is_none() || before != after || lane.stages.iter().any(is_moved)
@@ -117,7 +131,11 @@ impl Chain {
 
     /// Whether a step looks up rows of the table that has this stored key.
     pub fn looks_up(&self, key: &[u8]) -> bool {
-        let mut parents = self.lanes.iter().flat_map(|it| &it.stages).flat_map(|it| &it.lookups);
+        let mut parents = self
+            .lanes
+            .iter()
+            .flat_map(|it| &it.stages)
+            .flat_map(|it| &it.lookups);
         parents.any(|it| it.stored_lane(self, key).is_some())
     }
 
@@ -127,7 +145,10 @@ impl Chain {
         if stages.all(|it| it.lookups.is_empty()) {
             return Vec::new();
         }
-        let (fields, row) = (self.old.row_fields(table), self.old.with_defaults(table, row));
+        let (fields, row) = (
+            self.old.row_fields(table),
+            self.old.with_defaults(table, row),
+        );
         let keys = table.references.iter().filter_map(|it| {
             let key = key_of(&self.old, fields, &it.fields, &row).ok()?;
             Some([crate::table_prefix(&it.table), key].concat())
@@ -137,10 +158,15 @@ impl Chain {
 
     fn unfit(&self, invalid: &Invalid) -> String {
         let advice = match self.direction {
-            Direction::Up => "change such rows first, or in a step that `hostctl migration new NAME --convert TABLE` writes",
+            Direction::Up => {
+                "change such rows first, or in a step that `hostctl migration new NAME --convert TABLE` writes"
+            }
             Direction::Down => "change or delete such rows, and roll back again",
         };
-        format!("version {} cannot read a row: {invalid}; {advice}", self.schema.version)
+        format!(
+            "version {} cannot read a row: {invalid}; {advice}",
+            self.schema.version
+        )
     }
 }
 
@@ -155,19 +181,25 @@ impl Parent {
 
 impl<E: From<String>> Run<'_, E> {
     /// What a row becomes in the new version.
-    fn pairs(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, E> {
+    fn pairs(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<OwnedPair>, E> {
         let (chain, mut pairs) = (self.chain, Vec::new());
-        let table = chain.schema.table(&lane.into).expect("a lane ends in a table");
+        let table = chain
+            .schema
+            .table(&lane.into)
+            .expect("a lane ends in a table");
         let fields = chain.schema.row_fields(table);
         for row in self.lane(lane, row)? {
-            let row = chain.schema.conform(fields, &row).map_err(|it| chain.unfit(&it))?;
-            let key = key_of(&chain.schema, fields, &table.key, &row).map_err(|it| chain.unfit(&it))?;
+            let row = chain
+                .schema
+                .conform(fields, &row)
+                .map_err(|it| chain.unfit(&it))?;
+            let key =
+                key_of(&chain.schema, fields, &table.key, &row).map_err(|it| chain.unfit(&it))?;
             pairs.push(([table.prefix(), key].concat(), row));
         }
         Ok(pairs)
     }
 
-    #[hostd_planted::site("skip-stage")]
     fn lane(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<Vec<u8>>, E> {
         let start = self.chain.schema.conform(&lane.start, row);
         let mut rows = vec![start.map_err(|it| format!("a stored row is unreadable: {it}"))?];
@@ -204,7 +236,9 @@ impl<E: From<String>> Run<'_, E> {
             }
         }
         let outputs = match self.environment.call(*function, &input)? {
-            Ok(outputs) if outputs.len() > 1 && !stage.is_fill => Err("its function returns several rows".into()),
+            Ok(outputs) if outputs.len() > 1 && !stage.is_fill => {
+                Err("its function returns several rows".into())
+            }
             outputs => outputs,
         };
         let kept = without(if stage.is_fill { &[] } else { row }, set);
@@ -216,7 +250,6 @@ impl<E: From<String>> Run<'_, E> {
     }
 
     /// Fails unless the other direction makes `old` of `new` again.
-    #[hostd_planted::site("trust-reverse")]
     fn check_back(&mut self, stage: &Stage, old: &[u8], new: Option<&Vec<u8>>) -> Result<(), E> {
         let is_up = self.chain.direction == Direction::Up;
         let Some(back) = &stage.back else {
@@ -233,8 +266,15 @@ impl<E: From<String>> Run<'_, E> {
         let table = &stage.table;
         let problem = match again.as_deref() {
             Ok([again]) => {
-                let differs = |it: &&Field| value::field(old, &it.name) != value::field(again, &it.name);
-                let is_dropped = |it: &&Field| is_up && stage.drops.iter().any(|path| crate::paths::within(path, &it.name).is_some());
+                let differs =
+                    |it: &&Field| value::field(old, &it.name) != value::field(again, &it.name);
+                let is_dropped = |it: &&Field| {
+                    is_up
+                        && stage
+                            .drops
+                            .iter()
+                            .any(|path| crate::paths::within(path, &it.name).is_some())
+                };
                 let mut differing = back.after.iter().filter(differs).peekable();
                 if differing.peek().is_none() {
                     return Ok(());
@@ -252,7 +292,9 @@ impl<E: From<String>> Run<'_, E> {
                 }
             }
             _ if !is_up => format!("the old version cannot keep all that a row of {table} has now"),
-            Ok(_) => "`down` deletes a row. Correct it, or remove it if there is no way back".into(),
+            Ok(_) => {
+                "`down` deletes a row. Correct it, or remove it if there is no way back".into()
+            }
             Err(problem) => format!("`down` fails on what `up` returns: {problem}"),
         };
         let advice = if is_up {
@@ -264,13 +306,19 @@ impl<E: From<String>> Run<'_, E> {
     }
 
     /// The row that a reference points to, as it is before this step.
-    fn look_up(&mut self, stage: &Stage, parent: &Parent, row: &[u8]) -> Result<Option<Vec<u8>>, E> {
+    fn look_up(
+        &mut self,
+        stage: &Stage,
+        parent: &Parent,
+        row: &[u8],
+    ) -> Result<Option<Vec<u8>>, E> {
         let (schema, flow) = (&self.chain.schema, &parent.flow);
         let names: Vec<_> = parent.by.iter().map(|it| it.name.clone()).collect();
         let Ok(wanted) = key_of(schema, &parent.by, &names, row) else {
             return Ok(None);
         };
-        let is_wanted = |row: &[u8]| key_of(schema, &flow.fields, &flow.key, row).is_ok_and(|it| it == wanted);
+        let is_wanted =
+            |row: &[u8]| key_of(schema, &flow.fields, &flow.key, row).is_ok_and(|it| it == wanted);
         // Only along a reference that runs does a write to the other row find this one.
         let unfollowed = || {
             let problem = format!(
@@ -289,7 +337,11 @@ impl<E: From<String>> Run<'_, E> {
                         return Err(unfollowed().into());
                     }
                     let stored = self.environment.stored(&key)?;
-                    match stored.map(|it| self.lane(lane, &it)).transpose()?.and_then(|mut it| it.pop()) {
+                    match stored
+                        .map(|it| self.lane(lane, &it))
+                        .transpose()?
+                        .and_then(|mut it| it.pop())
+                    {
                         Some(found) if is_wanted(&found) => return Ok(Some(found)),
                         Some(_) => return Err(unfollowed().into()),
                         None => {}
@@ -297,7 +349,8 @@ impl<E: From<String>> Run<'_, E> {
                 }
                 Source::Seeds(rows) => {
                     for seed in rows {
-                        if let Some(found) = self.lane(lane, seed)?.pop().filter(|it| is_wanted(it)) {
+                        if let Some(found) = self.lane(lane, seed)?.pop().filter(|it| is_wanted(it))
+                        {
                             return Ok(Some(found));
                         }
                     }
@@ -317,7 +370,8 @@ fn at_step(stage: &Stage, problem: &str) -> String {
 
 /// A well-formed record without these fields.
 fn without(mut row: &[u8], fields: &[Field]) -> Vec<u8> {
-    let (mut kept, tags): (_, Vec<_>) = (Vec::new(), fields.iter().map(|it| tag(&it.name)).collect());
+    let (mut kept, tags): (_, Vec<_>) =
+        (Vec::new(), fields.iter().map(|it| tag(&it.name)).collect());
     while let (whole, Ok((stored, _))) = (row, take_field(&mut row)) {
         if !tags.contains(&stored) {
             kept.extend(&whole[..whole.len() - row.len()]);
@@ -327,10 +381,18 @@ fn without(mut row: &[u8], fields: &[Field]) -> Vec<u8> {
 }
 
 /// The key that these fields of a row make. It fails if one is absent.
-pub(super) fn key_of(schema: &Schema, fields: &[Field], names: &[String], row: &[u8]) -> Result<Vec<u8>, Invalid> {
+pub(super) fn key_of(
+    schema: &Schema,
+    fields: &[Field],
+    names: &[String],
+    row: &[u8],
+) -> Result<Vec<u8>, Invalid> {
     let mut key = Vec::new();
     for name in names {
-        let both = fields.iter().find(|it| it.name == *name).zip(value::field(row, name)?);
+        let both = fields
+            .iter()
+            .find(|it| it.name == *name)
+            .zip(value::field(row, name)?);
         let (field, value) = both.ok_or_else(|| Invalid::missing(name))?;
         key::push(schema.without_option(&field.ty).0, value, &mut key)?;
     }

@@ -11,7 +11,7 @@ use super::{
     Workload, access, billing, calls, counters, databases, declared_limits, deploys, end_users,
     expiry, floods, handovers, hostile, indexes, invariants, jobs, live, locks, logins, mirrors,
     outbox, pipelines, references, registers, resets, runaways, sets, settings, shares, sockets,
-    streams, tables, tallies, tickets, timers, tokens, transactions, triggers, watches,
+    steps, streams, tables, tallies, tickets, timers, tokens, transactions, triggers, watches,
 };
 use crate::chance::Chance;
 use crate::faults::Fault as _;
@@ -99,6 +99,8 @@ pub(crate) enum Chosen {
     Indexes,
     /// Two deployers of one application, who give up some runs
     Deploys,
+    /// Named steps of migrations that run and are taken back, beside writes and a model
+    Steps,
 }
 
 impl Chosen {
@@ -248,6 +250,10 @@ impl Chosen {
             Self::Indexes => of(
                 indexes::Indexes::new(world),
                 indexes::WRITER..=indexes::WRITER + 1,
+            ),
+            Self::Steps => of(
+                steps::Steps::new(world),
+                steps::OPERATOR..=steps::OPERATOR + 1,
             ),
             Self::Live => of(live::Live::new(world), live::WRITERS),
         }

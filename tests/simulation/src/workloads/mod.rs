@@ -31,6 +31,7 @@ mod sets;
 mod settings;
 pub(crate) mod shares;
 mod sockets;
+pub(crate) mod steps;
 mod streams;
 mod tables;
 mod tallies;

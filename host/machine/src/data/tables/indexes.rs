@@ -144,7 +144,10 @@ impl<'a> Indexes<'a> {
                         counted = before.as_deref();
                     }
                 }
-                let rows = [(counted, stored, -1), (write.as_deref(), (layout, order), 1)];
+                let rows = [
+                    (counted, stored, -1),
+                    (write.as_deref(), (layout, order), 1),
+                ];
                 for (row, (layout, order), times) in rows {
                     if let Some(row) = row.filter(|row| {
                         order.depth.is_some() && layout.split(row, &mut fields).is_ok()

@@ -89,7 +89,10 @@ impl AuditsReader<'_> {
         record.set_databases(moving.row.databases_after(&installed.databases, 0));
         let mut audit = self.audit_as(record, Arc::clone(&moving.plugin));
         // If the patch cannot be made, the migration fails for that when it takes over.
-        if let (Some(layers), Ok(Ok(patch))) = (&mut audit.layers, patch::writes(&self.view.layers, installed, moving)) {
+        if let (Some(layers), Ok(Ok(patch))) = (
+            &mut audit.layers,
+            patch::writes(&self.view.layers, installed, moving),
+        ) {
             layers.callers.extend((!patch.is_empty()).then_some(patch));
         }
         Ok(audit.sampling_unconverted(&installed.plugin, &moving.row))
@@ -269,11 +272,15 @@ impl Audit {
         })?;
         // The patch of a migration lies on top of the stored rows.
         for (key, row) in self.layers.iter().flat_map(|it| &it.callers).flatten() {
-            let is_in_step = |key: &&[u8]| **key >= *from && rest.as_deref().is_none_or(|rest| *key < rest);
+            let is_in_step =
+                |key: &&[u8]| **key >= *from && rest.as_deref().is_none_or(|rest| *key < rest);
             if let Some(key) = key.strip_prefix(&prefix[..]).filter(is_in_step) {
                 let at = rows.partition_point(|it| *it.0 < *key);
                 let end = at + usize::from(rows.get(at).is_some_and(|it| it.0 == key));
-                rows.splice(at..end, row.iter().map(|it| (key.to_vec(), ByteBuf::from(&it[..]))));
+                rows.splice(
+                    at..end,
+                    row.iter().map(|it| (key.to_vec(), ByteBuf::from(&it[..]))),
+                );
             }
         }
         let is_secret = has_secret_key(&self.installed, layout);

@@ -65,6 +65,7 @@ pub(crate) fn chain_between(old: &Plugin, new: &Plugin) -> Option<Chain> {
     }
 }
 
+#[hostd_planted::site("repeat-step", "skip-step")]
 fn forward(old: &Schema, new: &Plugin, first: usize) -> Chain {
     let (code, range) = ((&*new.steps, &**new.schema()), first..new.steps.all().len());
     Chain::new([old, new.schema()], code, range, Direction::Up)
@@ -73,7 +74,10 @@ fn forward(old: &Schema, new: &Plugin, first: usize) -> Chain {
 /// Takes back the last `count` steps.
 fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
     let end = old.steps.all().len();
-    let (code, range) = ((&*old.steps, &**old.schema()), end.saturating_sub(count)..end);
+    let (code, range) = (
+        (&*old.steps, &**old.schema()),
+        end.saturating_sub(count)..end,
+    );
     Chain::new([old.schema(), new.schema()], code, range, Direction::Down)
 }
 
@@ -125,7 +129,6 @@ impl History {
     }
 
     /// Records a version that takes over. `record` and `running` are still those of the version before it.
-    #[hostd_planted::site("forget-steps")]
     pub(crate) fn record(
         (layers, moment): (&mut Layers, &Moment<'_>),
         (record, running): (&Record, Option<&Plugin>),
@@ -133,16 +136,22 @@ impl History {
         is_empty: bool,
     ) -> Result<(), Fault> {
         let (before, version) = (Self::of(layers, record.id)?, declarations(next));
-        let steps = next.steps.names().enumerate().map(|(at, (name, checksum))| {
-            let known = before.steps.get(at).filter(|it| it.name == name);
-            let (index, time) = known.map_or((moment.revision.index, moment.now), |it| (it.index, it.time));
-            RanStep {
-                name: name.to_owned(),
-                checksum: checksum.to_owned(),
-                index,
-                time,
-            }
-        });
+        let steps = next
+            .steps
+            .names()
+            .enumerate()
+            .map(|(at, (name, checksum))| {
+                let known = before.steps.get(at).filter(|it| it.name == name);
+                let (index, time) = known.map_or((moment.revision.index, moment.now), |it| {
+                    (it.index, it.time)
+                });
+                RanStep {
+                    name: name.to_owned(),
+                    checksum: checksum.to_owned(),
+                    index,
+                    time,
+                }
+            });
         let mut past = Past::default();
         if !is_empty {
             let present = record.state_version;
@@ -184,21 +193,35 @@ impl History {
             Standing::Pending(_) if next.steps.all().is_empty() && !reverts => None,
             Standing::Pending(first) => {
                 history.announce(&next.steps, first, reverts, findings);
-                Some(forward(&*writers::last_schema(layers, catalogue, record)?, next, first))
+                Some(forward(
+                    &*writers::last_schema(layers, catalogue, record)?,
+                    next,
+                    first,
+                ))
             }
             Standing::Ahead(undone) => {
                 let running = running.filter(|_| reverts);
                 history.take_back(running, next, &undone, findings)
             }
-            Standing::Diverged { step, problem, advice } => {
+            Standing::Diverged {
+                step,
+                problem,
+                advice,
+            } => {
                 findings.push(finding(Severity::Misreads, &step, &problem, &advice));
                 None
             }
         };
         if let Some(chain) = chain.as_ref().filter(|it| migrates && !it.is_idle()) {
             let change = "cannot run in one deploy with the conversions of another schema version";
-            let advice = "deploy the commits one after another, each with either steps or conversions";
-            findings.push(finding(Severity::Misreads, &chain.steps.join(", "), change, advice));
+            let advice =
+                "deploy the commits one after another, each with either steps or conversions";
+            findings.push(finding(
+                Severity::Misreads,
+                &chain.steps.join(", "),
+                change,
+                advice,
+            ));
         }
         let chain = chain.filter(|_| !migrates).map(Arc::new);
         findings.extend(chain.iter().flat_map(|it| it.findings.clone()));
@@ -207,12 +230,15 @@ impl History {
 
     /// Names the steps that will run, and those that were edited after they ran.
     fn announce(&self, steps: &Steps, first: usize, reverts: bool, findings: &mut Vec<Finding>) {
-        for (ran, (name, checksum)) in self.steps.iter().zip(steps.names()).filter(|_| !reverts) {
-            if !checksum.is_empty() && !ran.checksum.is_empty() && ran.checksum != checksum {
-                let advice = "it does not run again, so put a change of the data into a new step; or take it back with \
-                              `hostctl rollback` first. If only `down` or the layout has changed, allow it";
-                findings.push(finding(Severity::Breaks, name, "was edited after it ran in this cluster", advice));
-            }
+        for name in steps.edited(&self.steps).filter(|_| !reverts) {
+            let advice = "it does not run again, so put a change of the data into a new step; or take it back with \
+                          `hostctl rollback` first. If only `down` or the layout has changed, allow it";
+            findings.push(finding(
+                Severity::Breaks,
+                name,
+                "was edited after it ran in this cluster",
+                advice,
+            ));
         }
         for step in &steps.all()[first..] {
             findings.push(if let Some(why) = steps.why_final(step) {
@@ -241,9 +267,18 @@ impl History {
         let Some(running) = running else {
             let advice = "deploy a commit that has it. To undo it, run `hostctl rollback` while the plugin runs, or keep its \
                           files and add a step that does the opposite";
-            return refuse(&undone[0], "has run in this cluster, and the project lacks it", advice);
+            return refuse(
+                &undone[0],
+                "has run in this cluster, and the project lacks it",
+                advice,
+            );
         };
-        for step in running.steps.all().iter().filter(|it| undone.contains(&it.name)) {
+        for step in running
+            .steps
+            .all()
+            .iter()
+            .filter(|it| undone.contains(&it.name))
+        {
             if let Some(why) = running.steps.why_final(step) {
                 let advice = "correct the data with a new step, or repair them from the archive: see \
                               docs/reference/plugins/migrations.md";
@@ -252,12 +287,18 @@ impl History {
         }
         let chain = backward(running, next, undone.len());
         let (kept, ran) = self.steps.split_at(self.steps.len() - undone.len());
-        let is_one_deploy = ran.iter().all(|it| it.index == ran[0].index) && kept.iter().all(|it| it.index != ran[0].index);
+        let is_one_deploy = ran.iter().all(|it| it.index == ran[0].index)
+            && kept.iter().all(|it| it.index != ran[0].index);
         if chain.revives_changed && !is_one_deploy {
             let change = "cannot be rolled back together with the steps of another deploy";
             return refuse(&undone[0], change, "roll back one deploy at a time");
         }
-        findings.extend(chain.steps.iter().map(|it| finding(Severity::Safe, it, "is taken back", "")));
+        findings.extend(
+            chain
+                .steps
+                .iter()
+                .map(|it| finding(Severity::Safe, it, "is taken back", "")),
+        );
         Some(chain)
     }
 }

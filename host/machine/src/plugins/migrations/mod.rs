@@ -94,10 +94,18 @@ impl Partial {
         let mut tables: Vec<_> = moving.row.accounting.as_ref()?.rewritten.iter().collect();
         let mut prefixes = BTreeSet::new();
         if let Some(chain) = &moving.chain {
-            let least = if moving.row.patches() { Work::Copy } else { Work::Patch };
+            let least = if moving.row.patches() {
+                Work::Copy
+            } else {
+                Work::Patch
+            };
             tables.extend(chain.work.iter().filter(|it| *it.1 >= least).map(|it| it.0));
         }
-        let conversions = transition.new.conversions.iter().filter(|_| moving.chain.is_none());
+        let conversions = transition
+            .new
+            .conversions
+            .iter()
+            .filter(|_| moving.chain.is_none());
         for one in conversions.filter(|it| transition.from.is_some_and(|from| it.converts(from))) {
             // A table that is joined and goes on is only read.
             let old = one.table.iter().chain(&one.tables);
@@ -314,7 +322,10 @@ impl Migration {
             migration.accounting = Some(accounting);
         }
         if !rest.is_empty() {
-            ((migration.gate, migration.partial, migration.references), migration.stepping) = decode_with(rest)?;
+            (
+                (migration.gate, migration.partial, migration.references),
+                migration.stepping,
+            ) = decode_with(rest)?;
         }
         Ok(migration)
     }
@@ -345,7 +356,12 @@ pub(crate) struct Moving {
 
 impl Moving {
     /// A migration key by key that is not part of the state. It only converts the rows that it is given.
-    pub(crate) fn detached(old: &Installed, next: &Arc<Plugin>, accounting: Accounting, chain: Option<Arc<Chain>>) -> Self {
+    pub(crate) fn detached(
+        old: &Installed,
+        next: &Arc<Plugin>,
+        accounting: Accounting,
+        chain: Option<Arc<Chain>>,
+    ) -> Self {
         // No key space has this number, under which the instance is kept.
         let space = u32::MAX;
         let row = Migration {
@@ -377,7 +393,9 @@ impl Moving {
     fn choose_tables(&mut self, installed: &Installed) {
         self.row.partial = Partial::of(installed, self);
         let tables = self.chain.iter().flat_map(|it| it.work.keys());
-        let in_place = tables.map(|it| table_prefix(it)).filter(|it| !self.row.replaces(it));
+        let in_place = tables
+            .map(|it| table_prefix(it))
+            .filter(|it| !self.row.replaces(it));
         let in_place = in_place.collect();
         if let Some(stepping) = &mut self.row.stepping {
             stepping.in_place = in_place;
@@ -397,7 +415,11 @@ impl Moving {
 
     /// The version whose code converts the rows. Only the one that runs has the steps that a rollback takes back.
     pub(crate) fn code<'a>(&'a self, installed: &'a Installed) -> &'a Arc<Plugin> {
-        if self.is_reverse() { &installed.plugin } else { &self.plugin }
+        if self.is_reverse() {
+            &installed.plugin
+        } else {
+            &self.plugin
+        }
     }
 
     /// The way to its version from the one that runs.
@@ -405,7 +427,10 @@ impl Moving {
         let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);
         Transition {
             old: installed.plugin.schema(),
-            new: self.chain.as_ref().map_or(self.plugin.schema(), |it| &it.schema),
+            new: self
+                .chain
+                .as_ref()
+                .map_or(self.plugin.schema(), |it| &it.schema),
             from: runs_code.then_some(installed.record.state_version),
         }
     }
@@ -436,7 +461,11 @@ impl Deref for Migrations {
 
 /// Loads what the state has.
 #[hostd_planted::site("migrate-twice")]
-pub(crate) fn load(engine: &Engine, layers: &Layers, catalogue: &Catalogue) -> Result<Migrations, Fault> {
+pub(crate) fn load(
+    engine: &Engine,
+    layers: &Layers,
+    catalogue: &Catalogue,
+) -> Result<Migrations, Fault> {
     let mut migrations = BTreeMap::new();
     for item in layers.table(Table::Migration)? {
         let (key, row) = item?;
@@ -447,8 +476,12 @@ pub(crate) fn load(engine: &Engine, layers: &Layers, catalogue: &Catalogue) -> R
         let plugin = compile(engine, layers, &row.to)?;
         let id = u32::from_be_bytes(*id);
         let chain = row.stepping.as_ref().map(|_| {
-            let chain = catalogue.by_id(id).and_then(|it| history::chain_between(&it.plugin, &plugin));
-            chain.map(Arc::new).ok_or_else(|| Fault::Corrupt("a migration without its steps".into()))
+            let chain = catalogue
+                .by_id(id)
+                .and_then(|it| history::chain_between(&it.plugin, &plugin));
+            chain
+                .map(Arc::new)
+                .ok_or_else(|| Fault::Corrupt("a migration without its steps".into()))
         });
         let chain = chain.transpose()?;
         migrations.insert(id, Moving { row, plugin, chain });

@@ -20,10 +20,11 @@ pub(super) const ROWS_MAX: u64 = 5_000;
 pub(super) const BYTES_MAX: u64 = 4 << 20;
 
 /// Whether a chain can patch its tables. New indexes and references are checked on stored rows, which do not have the patch.
-pub(super) fn is_possible(chain: &Chain, next: &Plugin) -> bool {
+pub(crate) fn is_possible(chain: &Chain, next: &Plugin) -> bool {
     let (old, new) = (chain.old(), next.schema());
     let added = Indexes::of(new).without(&Indexes::of(old).prefixes());
-    let added = added.of_tables(|it| chain.work_of(&it.name) == Work::Patch && old.table(&it.name).is_some());
+    let added = added
+        .of_tables(|it| chain.work_of(&it.name) == Work::Patch && old.table(&it.name).is_some());
     chain.work.values().all(|it| *it != Work::Copy)
         && added.prefixes().is_empty()
         && next.layouts().links().iter().all(|link| {
@@ -33,7 +34,11 @@ pub(super) fn is_possible(chain: &Chain, next: &Plugin) -> bool {
 }
 
 /// The writes of a migration's patch. The inner error says why the new version cannot have these rows.
-pub(crate) fn writes(layers: &Layers, installed: &Installed, moving: &Moving) -> Result<Result<Writes, String>, Fault> {
+pub(crate) fn writes(
+    layers: &Layers,
+    installed: &Installed,
+    moving: &Moving,
+) -> Result<Result<Writes, String>, Fault> {
     let mut all = Writes::new();
     let spaces = moving.row.spaces().filter(|_| moving.row.patches());
     for (database, space) in installed.databases.iter().zip(spaces) {

@@ -232,7 +232,12 @@ impl Check<'_> {
     }
 
     /// As [`Self::children`], for the stored rows and without fuel.
-    pub(crate) fn stored_children(&self, link: &Link, parent: &[u8], count_max: usize) -> Result<Vec<Value>, Fault> {
+    pub(crate) fn stored_children(
+        &self,
+        link: &Link,
+        parent: &[u8],
+        count_max: usize,
+    ) -> Result<Vec<Value>, Fault> {
         let mut fuel = u64::MAX;
         match self.children(link, parent, &Writes::new(), &mut fuel, count_max) {
             Ok(children) => Ok(children),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA,
-    VERSION_STEPS, VERSION_VERDICTS,
+    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_STEPS,
+    VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
@@ -21,8 +21,8 @@ use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::settings;
 use crate::logins::Logins;
-use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::migrations::history::{History, Review};
+use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::uploads;
 use crate::plugins::writers::Takeover;
 use crate::sandbox::{CompileError, Engine, LogInstances, Plugin};
@@ -163,7 +163,9 @@ impl<'a> Plugins<'a> {
                 return Ok(Err(OverLimit::Plugins(self.cx.limits.plugins_max).into()));
             }
             let record = Record::new(self.cx.next_number(), description.state_version);
-            return self.take_over((record, plugin, principal), "installed").map(Ok);
+            return self
+                .take_over((record, plugin, principal), "installed")
+                .map(Ok);
         };
         let digest = plugin.digest();
         if let Some(moving) = self.migrations.get(&record.id) {
@@ -215,7 +217,12 @@ impl<'a> Plugins<'a> {
             );
             return refuse(RejectionCode::Rejected(UNREADABLE_STATE.into()), message);
         }
-        let incompatible = |reason| refuse(RejectionCode::Rejected("incompatible_schema".into()), reason);
+        let incompatible = |reason| {
+            refuse(
+                RejectionCode::Rejected("incompatible_schema".into()),
+                reason,
+            )
+        };
         let Review { chain, report } = self.review(&record, (&plugin, !reads), options.reverts)?;
         if let Some(reason) = schemas::refusal(&plugin, &report) {
             return incompatible(reason);
@@ -234,7 +241,9 @@ impl<'a> Plugins<'a> {
         if let Some(reason) = self.misreads(takeover)? {
             return incompatible(reason);
         }
-        let stepping = chain.as_ref().map(|it| self.plan_steps(&record, (&plugin, it), accounting.as_ref()));
+        let stepping = chain
+            .as_ref()
+            .map(|it| self.plan_steps(&record, (&plugin, it), accounting.as_ref()));
         let steps = chain.zip(stepping.transpose()?.flatten());
         let checks = reads && self.adds_references(&record, &plugin)?;
         let fills = checks || reads && self.lacks_indexes(&record, &plugin)?;
@@ -299,7 +308,11 @@ impl<'a> Plugins<'a> {
         if record.usage(self.cx.usage()).keys == 0
             && let Some(chain) = History::of(self.cx.layers, record.id)?.seeds_for(&plugin)
         {
-            return Ok(Activation::Seed(Box::new((record, plugin, principal)), Arc::new(chain), result));
+            return Ok(Activation::Seed(
+                Box::new((record, plugin, principal)),
+                Arc::new(chain),
+                result,
+            ));
         }
         if self.catalogue.record(&plugin.description().name).is_some() {
             self.switch_schema(&record, &plugin, None)?;
@@ -321,7 +334,12 @@ impl<'a> Plugins<'a> {
         if self.cx.cluster_version >= VERSION_STEPS {
             let running = self.catalogue.by_id(record.id).map(|it| &*it.plugin);
             let is_empty = record.usage(self.cx.usage()).keys == 0;
-            History::record((self.cx.layers, &self.cx.moment), (&record, running), &plugin, is_empty)?;
+            History::record(
+                (self.cx.layers, &self.cx.moment),
+                (&record, running),
+                &plugin,
+                is_empty,
+            )?;
         }
         record.state_version = description.state_version;
         record.active = Some(digest);
@@ -538,8 +556,12 @@ fn instead_of(record: &Record, version: &Plugin, cluster_version: u32) -> String
              otherwise restore a snapshot from before the conversion"
         );
     }
-    if cluster_version >= VERSION_STEPS && let Some(oldest) = migrates.iter().min().filter(|it| **it > present) {
-        return format!("this cluster is behind: first deploy the commit with schema version {oldest}");
+    if cluster_version >= VERSION_STEPS
+        && let Some(oldest) = migrates.iter().min().filter(|it| **it > present)
+    {
+        return format!(
+            "this cluster is behind: first deploy the commit with schema version {oldest}"
+        );
     }
     if record.keeps(&version.digest()) {
         return format!(

@@ -23,7 +23,12 @@ pub(super) fn refusal(next: &Plugin, report: &Report) -> Option<String> {
     let found = report.of(Severity::Misreads).take(NAMED_MAX);
     let found: Vec<_> = found.map(ToString::to_string).collect();
     let version = &next.description().version;
-    (!found.is_empty()).then(|| format!("version {version} would misread stored data: {}", found.join(". Also ")))
+    (!found.is_empty()).then(|| {
+        format!(
+            "version {version} would misread stored data: {}",
+            found.join(". Also ")
+        )
+    })
 }
 
 impl Plugins<'_> {
@@ -33,12 +38,22 @@ impl Plugins<'_> {
         if self.cx.cluster_version < VERSION_SCHEMA {
             return Ok(None);
         }
-        let report = writers::check(self.cx.layers, self.catalogue, takeover, self.cx.cluster_version)?;
+        let report = writers::check(
+            self.cx.layers,
+            self.catalogue,
+            takeover,
+            self.cx.cluster_version,
+        )?;
         Ok(refusal(takeover.next, &report))
     }
 
     /// What the history of a plugin means for a version that takes over its data.
-    pub(super) fn review(&self, record: &Record, next: (&Plugin, bool), reverts: bool) -> Result<Review, Fault> {
+    pub(super) fn review(
+        &self,
+        record: &Record,
+        next: (&Plugin, bool),
+        reverts: bool,
+    ) -> Result<Review, Fault> {
         if self.cx.cluster_version < VERSION_STEPS || record.usage(self.cx.usage()).keys == 0 {
             return Ok(Review::default());
         }
@@ -55,7 +70,8 @@ impl Plugins<'_> {
         let writers = writers::in_use(self.cx.layers, record, None)?;
         let is_needed = !chain.is_idle() || writers.iter().any(|it| chain.must_check(it));
         Ok(is_needed.then(|| Stepping {
-            patches: patch::is_possible(chain, next) && accounting.is_some_and(|it| it.rewritten.is_empty()),
+            patches: patch::is_possible(chain, next)
+                && accounting.is_some_and(|it| it.rewritten.is_empty()),
             ..Stepping::default()
         }))
     }
@@ -91,7 +107,8 @@ impl Plugins<'_> {
         let leftovers = transition.leftovers(&writers);
         // A rollback is the way to undo a removal.
         options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
-        let would_miss_steps = |it: &&Leftover| chain.is_some_and(|chain| chain.begins_empty.contains(&it.table));
+        let would_miss_steps =
+            |it: &&Leftover| chain.is_some_and(|chain| chain.begins_empty.contains(&it.table));
         if let Some(Leftover { table, .. }) = leftovers.iter().find(would_miss_steps)
             && (options.keep_old_values || !options.allow_data_loss)
         {

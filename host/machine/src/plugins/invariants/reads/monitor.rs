@@ -77,7 +77,8 @@ impl Plugin {
     /// Whether it can read the rows that another version writes.
     pub fn reads_rows_of(&self, other: &Self) -> bool {
         let (own, version) = (self.description(), other.description().state_version);
-        (own.state_version == version || own.reads_state_versions.contains(&version)) && self.needs_no_step_after(other)
+        (own.state_version == version || own.reads_state_versions.contains(&version))
+            && self.needs_no_step_after(other)
     }
 
     /// Whether it has exactly the steps of another version.
@@ -88,7 +89,8 @@ impl Plugin {
 
     /// Whether no step changes a row on the way from another version to this one.
     pub(crate) fn needs_no_step_after(&self, other: &Self) -> bool {
-        self.has_steps_of(other) || history::chain_between(other, self).is_some_and(|it| it.is_idle())
+        self.has_steps_of(other)
+            || history::chain_between(other, self).is_some_and(|it| it.is_idle())
     }
 
     /// Whether it has an index that another version does not maintain.

@@ -26,7 +26,9 @@ impl Migrator<'_> {
         let transition = moving.transition(installed);
         let mut report = transition.report();
         let work = |name: &str| moving.chain.as_ref().map(|it| it.work_of(name));
-        report.tables.retain(|name, _| moving.row.replaces(&table_prefix(name)) || work(name) == Some(Work::Patch));
+        report.tables.retain(|name, _| {
+            moving.row.replaces(&table_prefix(name)) || work(name) == Some(Work::Patch)
+        });
         if accounting
             .rewritten
             .iter()
@@ -109,7 +111,8 @@ impl Migrator<'_> {
             None => moving.plugin.language().drops(places),
         };
         // A rollback has checked each value already, by making it again.
-        let is_checked = moving.is_reverse() && ledger.report.tables.values().all(|it| it.rows.lost == 0);
+        let is_checked =
+            moving.is_reverse() && ledger.report.tables.values().all(|it| it.rows.lost == 0);
         let rename = || {
             transition
                 .incomplete_rename(&ledger, declaration)
@@ -207,5 +210,8 @@ fn step_declaration(places: &[String]) -> String {
         Some((table, path)) => format!("\"drops\": [\"{path}\"] for {table}"),
         None => format!("\"deletes_rows\": true for {place}"),
     });
-    format!("{} in the step's JSON file", parts.collect::<Vec<_>>().join(" and "))
+    format!(
+        "{} in the step's JSON file",
+        parts.collect::<Vec<_>>().join(" and ")
+    )
 }

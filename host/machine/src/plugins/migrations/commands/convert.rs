@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_protocol::{Access, Rejection};
 use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::cluster_version::VERSION_TURNS;
+use hostd_protocol::{Access, Rejection};
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Layers, Value, Writes, data_key, space_prefix};
 
@@ -237,7 +237,9 @@ impl<'a, 'm> Converter<'a, 'm> {
     pub(super) fn finish(self) -> Result<Writes, Halt> {
         let mut writes = self.writes;
         if !self.moving.row.patches() {
-            writes = self.migrator.with_entries(self.installed, self.moving, writes)?;
+            writes = self
+                .migrator
+                .with_entries(self.installed, self.moving, writes)?;
         }
         if self.moving.row.accounting.is_some() {
             let layers = &self.migrator.cx.layers;
@@ -313,9 +315,12 @@ impl<'a, 'm> Converter<'a, 'm> {
     /// Counts old pairs and those that they become `sign` times in the report.
     pub(super) fn count(&mut self, accounting: &Accounting, pairs: [&[Pair]; 2], sign: i64) {
         let ([before, after], dates) = (pairs.map(borrowed), accounting.correction());
-        let loses = self.transition.count(&mut self.ledger, &before, &after, sign, dates);
+        let loses = self
+            .transition
+            .count(&mut self.ledger, &before, &after, sign, dates);
         if accounting.takes_samples && sign > 0 && !before.is_empty() {
-            self.transition.sample(&mut self.ledger.report, [&before, &after], loses, dates);
+            self.transition
+                .sample(&mut self.ledger.report, [&before, &after], loses, dates);
         }
     }
 
@@ -360,7 +365,10 @@ impl<'a, 'm> Converter<'a, 'm> {
         database: usize,
         (key, value): &Pair,
     ) -> Result<Vec<Pair>, Halt> {
-        let (from, pair) = (self.installed.record.state_version, (key.clone().into(), value.clone().into()));
+        let (from, pair) = (
+            self.installed.record.state_version,
+            (key.clone().into(), value.clone().into()),
+        );
         let pairs = self.call(from, (database, key), pair)?;
         let pairs = pairs.map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
         if pairs.iter().any(|(key, _)| !self.moving.row.replaces(key)) {
@@ -403,13 +411,17 @@ impl<'a, 'm> Converter<'a, 'm> {
         if has_drawn
             && moving.row.accounting.is_some()
             && moving.code(installed).language() == Language::Rust
-            && moving.code(installed).keeps_memory(self.migrator.cx.cluster_version)
+            && moving
+                .code(installed)
+                .keeps_memory(self.migrator.cx.cluster_version)
         {
             self.migrator.runner.instances.remove(&moving.row.space);
         }
         let ran = finished.map_err(|rejection| rejection.to_string())?;
         self.fuel += self.migrator.cx.fuel() - before;
-        let pairs = pairs.into_iter().map(|(key, value)| (key.into(), value.into()));
+        let pairs = pairs
+            .into_iter()
+            .map(|(key, value)| (key.into(), value.into()));
         Ok(ran.outcome.map(|_| pairs.collect()))
     }
 

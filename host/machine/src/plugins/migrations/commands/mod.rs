@@ -185,10 +185,18 @@ impl<'a> Migrator<'a> {
         self.restart(installed, |_| {})
     }
 
-    fn restart(&mut self, installed: &Installed, change: impl FnOnce(&mut Stepping)) -> Result<(), Fault> {
+    fn restart(
+        &mut self,
+        installed: &Installed,
+        change: impl FnOnce(&mut Stepping),
+    ) -> Result<(), Fault> {
         if let Some(moving) = self.take_migration(installed.id)? {
             self.discard_migrated(installed, &moving)?;
-            let Moving { mut row, plugin, chain } = moving;
+            let Moving {
+                mut row,
+                plugin,
+                chain,
+            } = moving;
             row.stepping.as_mut().map(change);
             let phase = match row.phase {
                 Phase::Steps => Phase::Copy,
@@ -447,7 +455,10 @@ impl<'a> Migrator<'a> {
         if moving.row.stepping.is_some() {
             self.note_patch(&mut record, (installed, &moving.plugin), &mut patch);
             self.cx.write(patch)?;
-            let unused = moving.row.spaces().filter(|it| record.spaces().all(|own| own != *it));
+            let unused = moving
+                .row
+                .spaces()
+                .filter(|it| record.spaces().all(|own| own != *it));
             self.cx.drop_spaces(unused);
         }
         Ok(self

@@ -23,6 +23,9 @@ use crate::sandbox::Plugin;
 /// The rows that one command converts again because a row that they look up has changed. Fixed by the cluster version.
 const DEPENDENTS_MAX: usize = 1_000;
 
+/// The name of a table, and one of its rows in typed JSON.
+type JsonRow = (String, serde_json::Value);
+
 /// What one row's conversion may use.
 struct Lent<'c, 'a, 'm> {
     converter: &'c mut Converter<'a, 'm>,
@@ -32,13 +35,30 @@ struct Lent<'c, 'a, 'm> {
     pending: &'c Writes,
 }
 
+impl<'c, 'a, 'm> Lent<'c, 'a, 'm> {
+    fn without_row(converter: &'c mut Converter<'a, 'm>, pending: &'c Writes) -> Self {
+        Self {
+            converter,
+            database: 0,
+            key: &[],
+            pending,
+        }
+    }
+}
+
 impl Environment<Halt> for Lent<'_, '_, '_> {
     fn call(&mut self, function: u32, input: &[u8]) -> Result<Result<Vec<Vec<u8>>, String>, Halt> {
         let number = function.to_le_bytes();
         // Each function gets other random numbers. Seed rows have no stored key.
-        let subject = [&number, if self.key.is_empty() { input } else { self.key }].concat();
+        let subject = [
+            &number[..],
+            if self.key.is_empty() { input } else { self.key },
+        ]
+        .concat();
         let pair = (number[..].into(), input.into());
-        let pairs = self.converter.call(FUNCTION_CALL, (self.database, &subject), pair)?;
+        let pairs = self
+            .converter
+            .call(FUNCTION_CALL, (self.database, &subject), pair)?;
         let rows = pairs.map(|all| all.into_iter().map(|it| it.1.to_vec()).collect());
         Ok(rows.map_err(|rejection| rejection.to_string()))
     }
@@ -73,10 +93,12 @@ impl Converter<'_, '_> {
             key: &old.0,
             pending,
         };
-        let converted = chain.convert((&key, &value), &mut lent).map_err(|halt| match halt {
-            Halt::Failed(reason) => format!("{reason} ({})", self.place(&old.0)).into(),
-            other => other,
-        })?;
+        let converted = chain
+            .convert((&key, &value), &mut lent)
+            .map_err(|halt| match halt {
+                Halt::Failed(reason) => format!("{reason} ({})", self.place(&old.0)).into(),
+                other => other,
+            })?;
         let pair = |(key, value): (Vec<u8>, Vec<u8>)| -> Pair { (key.into(), value.into()) };
         let own: Vec<_> = converted.own.into_iter().map(pair).collect();
         let mut new: Vec<_> = converted.filled.into_iter().map(pair).collect();
@@ -103,12 +125,22 @@ impl Converter<'_, '_> {
     #[hostd_planted::site("forget-dependents")]
     pub(super) fn dependents(&self, chain: &Chain, writes: &Writes) -> Result<BTreeSet<Key>, Halt> {
         let (mut keys, layouts) = (BTreeSet::new(), self.installed.plugin.layouts());
-        let limit = if self.is_shadow { usize::MAX - 1 } else { DEPENDENTS_MAX };
+        let limit = if self.is_shadow {
+            usize::MAX - 1
+        } else {
+            DEPENDENTS_MAX
+        };
         for (key, write) in writes {
-            let own = self.installed.own_key(key).filter(|it| chain.looks_up(it.1));
+            let own = self
+                .installed
+                .own_key(key)
+                .filter(|it| chain.looks_up(it.1));
             let Some((number, own)) = own else { continue };
             let before = self.layers().get(key)?;
-            let tables = chain.dependents(own, [before.as_ref().map(|it| &*it.value), write.as_deref()]);
+            let tables = chain.dependents(
+                own,
+                [before.as_ref().map(|it| &*it.value), write.as_deref()],
+            );
             let database = &self.installed.databases[number];
             let check = Check {
                 layers: self.layers(),
@@ -118,7 +150,9 @@ impl Converter<'_, '_> {
             };
             for (link, _, parent) in layouts.links_at(own).filter(|it| it.1 == End::Parent) {
                 let prefix = table_prefix(link.child_name());
-                if tables.contains(&link.child_name()) && self.moving.row.has_passed(number, &prefix) {
+                if tables.contains(&link.child_name())
+                    && self.moving.row.has_passed(number, &prefix)
+                {
                     let children = check.stored_children(link, parent, limit + 1)?;
                     let children = children.iter().map(|it| [&prefix[..], it].concat());
                     keys.extend(children.map(|it| in_space(database.space_of(&it), &it)));
@@ -132,12 +166,7 @@ impl Converter<'_, '_> {
     }
 
     fn seed_rows(&mut self, chain: &Chain) -> Result<Vec<Pair>, Halt> {
-        let rows = chain.seeds(&mut Lent {
-            converter: self,
-            database: 0,
-            key: &[],
-            pending: &Writes::new(),
-        });
+        let rows = chain.seeds(&mut Lent::without_row(self, &Writes::new()));
         let rows = rows.map_err(|halt| match halt {
             Halt::Failed(reason) => format!("{reason} (in a seed row)").into(),
             other => other,
@@ -164,7 +193,8 @@ impl Migrator<'_> {
             let key = in_space(moving.row.space, &pair.0);
             let stored = in_space(installed.databases[0].space_of(&pair.0), &pair.0);
             let is_taken = converter.layers().revision(&key)?.is_some()
-                || (!moving.row.replaces(&pair.0) && converter.layers().revision(&stored)?.is_some());
+                || (!moving.row.replaces(&pair.0)
+                    && converter.layers().revision(&stored)?.is_some());
             if !is_taken {
                 converter.count(accounting, [&[], std::slice::from_ref(&pair)], 1);
                 converter.writes.insert(key, Some(pair.1));
@@ -184,9 +214,17 @@ impl Migrator<'_> {
         catalogue.put(record.clone(), Arc::clone(&plugin), self.cx.limits);
         let installed = catalogue.by_id(record.id).expect("it was just put there");
         let written = self.with_chain(installed, chain, |converter, chain| {
-            let rows = converter.seed_rows(chain)?.into_iter().map(|it| (it.0.to_vec(), it.1));
-            let place = (installed, &installed.databases[0]);
-            Ok(patch::complete(converter.layers(), place, &plugin, rows.collect())??)
+            let rows = converter
+                .seed_rows(chain)?
+                .into_iter()
+                .map(|it| (it.0.to_vec(), it.1));
+            let place = (&**installed, &installed.databases[0]);
+            Ok(patch::complete(
+                converter.layers(),
+                place,
+                &plugin,
+                rows.collect(),
+            )??)
         })?;
         let mut writes = match written {
             Ok(writes) => writes,
@@ -201,8 +239,30 @@ impl Migrator<'_> {
         self.cx.write(writes).map(Ok)
     }
 
+    /// Runs a step of a plugin on these rows, and returns all rows after it. The inner error says why the step fails.
+    pub(crate) fn try_step(
+        &mut self,
+        plugin: &str,
+        step: &str,
+        rows: &[JsonRow],
+    ) -> Result<Result<Vec<JsonRow>, String>, Fault> {
+        let Some(installed) = self.catalogue.get(plugin).cloned() else {
+            return Ok(Err(format!("no plugin named '{plugin}' runs")));
+        };
+        match installed
+            .plugin
+            .steps
+            .alone(step, installed.plugin.schema())
+        {
+            Ok(chain) => self.with_chain(&installed, Arc::new(chain), |converter, chain| {
+                chain.try_rows(rows, &mut Lent::without_row(converter, &Writes::new()))
+            }),
+            Err(reason) => Ok(Err(reason)),
+        }
+    }
+
     /// Runs the functions of a chain outside of a migration. The inner error says why that fails.
-    pub(crate) fn with_chain<T>(
+    fn with_chain<T>(
         &mut self,
         installed: &Installed,
         chain: Arc<Chain>,
@@ -210,14 +270,24 @@ impl Migrator<'_> {
     ) -> Result<Result<T, String>, Fault> {
         let options = UpgradeOptions::default();
         let accounting = Accounting::new(&self.cx.moment, self.cx.dates(), options, Vec::new());
-        let moving = Moving::detached(installed, &installed.plugin, accounting, Some(Arc::clone(&chain)));
+        let moving = Moving::detached(
+            installed,
+            &installed.plugin,
+            accounting,
+            Some(Arc::clone(&chain)),
+        );
         let result = run(&mut Converter::new(self, installed, &moving)?, &chain);
         self.runner.instances.remove(&moving.row.space);
         result.map_or_else(|halt| halt.into_reason().map(Err), |it| Ok(Ok(it)))
     }
 
     /// Adds the shapes of a patch's rows to its writes. Watchers read a table again if its entry in the record changes.
-    pub(super) fn note_patch(&self, record: &mut Record, (installed, next): (&Installed, &Plugin), writes: &mut Writes) {
+    pub(super) fn note_patch(
+        &self,
+        record: &mut Record,
+        (installed, next): (&Installed, &Plugin),
+        writes: &mut Writes,
+    ) {
         let rows = writes.keys().filter_map(|key| {
             let (database, own) = installed.own_key(key)?;
             Some((database, next.schema().table_of(own)?.0.prefix()))
@@ -227,7 +297,9 @@ impl Migrator<'_> {
             writers::note_shape((record.id, next), &prefix, writes);
             let space = databases[number].space_of(&prefix);
             if record.active.is_some() {
-                databases[number].moved.insert(prefix, Moved { space, index });
+                databases[number]
+                    .moved
+                    .insert(prefix, Moved { space, index });
             }
         }
         record.set_databases(databases);
@@ -235,7 +307,10 @@ impl Migrator<'_> {
 
     /// Whether a patch has become too large for one command.
     pub(super) fn outgrows_patch(&self, moving: &Moving) -> bool {
-        let usages = moving.row.spaces().filter_map(|it| self.cx.usage().get(&it));
+        let usages = moving
+            .row
+            .spaces()
+            .filter_map(|it| self.cx.usage().get(&it));
         let (rows, bytes) = usages.fold((0, 0), |sum, it| (sum.0 + it.keys, sum.1 + it.bytes));
         moving.row.patches() && (rows > patch::ROWS_MAX || bytes > patch::BYTES_MAX)
     }
@@ -247,9 +322,17 @@ impl Migrator<'_> {
         (old, space): (&crate::data::keyspace::databases::Database, u32),
     ) -> Result<Writes, Fault> {
         let (layers, mut writes) = (&self.cx.layers, Writes::new());
-        for table in chain.schema.tables.iter().filter(|it| moving.row.replaces(&it.prefix())) {
+        for table in chain
+            .schema
+            .tables
+            .iter()
+            .filter(|it| moving.row.replaces(&it.prefix()))
+        {
             let (origin, makes_ids) = chain.sequence_of(&table.name);
-            let key = origin.and_then(|it| chain.old().table(it)).unwrap_or(table).sequence_key();
+            let key = origin
+                .and_then(|it| chain.old().table(it))
+                .unwrap_or(table)
+                .sequence_key();
             let stored = layers.get(&in_space(old.space_of(&key), &key))?;
             let mut id = patch::last_id(stored.as_ref().map(|it| &it.value));
             let start = in_space(space, &table.prefix());
@@ -263,7 +346,10 @@ impl Migrator<'_> {
                 id = id.max(largest.map_or(0, |it| it.1));
             }
             if id != 0 {
-                writes.insert(in_space(space, &table.sequence_key()), Some(id.to_le_bytes()[..].into()));
+                writes.insert(
+                    in_space(space, &table.sequence_key()),
+                    Some(id.to_le_bytes()[..].into()),
+                );
             }
         }
         Ok(writes)

@@ -153,7 +153,10 @@ impl Check<'_> {
         self.questions_left -= 1;
         let (judge, running) = (self.judge.0, &self.installed.plugin);
         let is_other = judge.digest() != running.digest();
-        let reads = || (self.installed.record).is_read_by(judge.description(), &self.view.usage) && judge.needs_no_step_after(&self.installed.plugin);
+        let reads = || {
+            (self.installed.record).is_read_by(judge.description(), &self.view.usage)
+                && judge.needs_no_step_after(&self.installed.plugin)
+        };
         if is_other && !reads() {
             return unknown("the version with the checks does not read the state of that time");
         }
