@@ -9,6 +9,9 @@ use crate::{Dates, Field, Schema, Type, Variant};
 /// Types are nested no deeper than this. Beyond it they count as unknown.
 const DEPTH_MAX: usize = 64;
 
+/// How the description of [`Difference::VariantAdded`] begins.
+pub(super) const NEW_VARIANT: &str = "has the new variant";
+
 /// How a new type differs from an old one at some place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Difference {
@@ -71,7 +74,7 @@ impl Difference {
             Self::DefaultChanged => "has another default".into(),
             Self::DefaultRemoved => "has no default any more".into(),
             Self::NoLongerSecret => "is not secret any more".into(),
-            Self::VariantAdded(name) => format!("has the new variant {name}"),
+            Self::VariantAdded(name) => format!("{NEW_VARIANT} {name}"),
             Self::VariantRemoved(name) => format!("lacks the variant {name}"),
             Self::Widened { old, new } | Self::Retyped { old, new } => {
                 format!("changes from {old} to {new}")

@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::callers::{CHANGE_CALLERS, WRITES_NOW};
+use super::difference::NEW_VARIANT;
 use super::{Finding, Report, Severity};
 use crate::{Command, Kind, Schema};
 
@@ -77,6 +78,7 @@ impl Plugins<'_> {
             if let Some(old) = before.filter(|_| !is_own) {
                 let is_typed = next.declared && running.is_some_and(|running| running.declared);
                 compare_untyped(old, next.command(call.command), is_typed, report);
+                warn_of_new_variants(call, report);
             }
             let Some(obstacle) = after.obstacle(call) else {
                 continue;
@@ -247,6 +249,20 @@ impl Obstacle {
         };
         let place = format!("call of {plugin}.{command} by {caller}");
         report.add(severity, place, &change, &advice);
+    }
+}
+
+/// A plugin cannot decode a variant that it does not know. That is only a warning, because the caller may know it already.
+fn warn_of_new_variants(call: Call<'_>, report: &mut Report) {
+    let reply = format!("command {}, reply", call.command);
+    for finding in &mut report.findings {
+        if finding.place.starts_with(&reply) && finding.change.starts_with(NEW_VARIANT) {
+            finding.severity = Severity::Warning;
+            finding.advice =
+                "a plugin fails on a variant that it does not know; upgrade the callers first"
+                    .into();
+            finding.add_caller(call.caller);
+        }
     }
 }
 

@@ -139,3 +139,21 @@ fn a_removal_breaks_the_calls_that_work() {
     );
     assert_eq!(Report::of_removal(&schemas, "shop"), Report::default());
 }
+
+#[test]
+fn a_new_variant_in_a_reply_is_not_safe_for_a_plugin_that_calls_it() {
+    let version = |variants: Value| {
+        let reply = json!({"list": {"enum": variants}});
+        let commands = json!([{"name": "take", "reply": reply}, {"name": "peek", "reply": reply}]);
+        plugin("ticket", &commands, &[])
+    };
+    let old = version(json!([{"name": "a"}]));
+    let new = version(json!([{"name": "a"}, {"name": "b"}]));
+    let found = found(&[&old, &caller("shop", &["ticket.take"])], &new);
+    let [take, peek] = found.as_slice() else {
+        panic!("{found:?}");
+    };
+    assert!(take.starts_with("Warning: command take"), "{take}");
+    assert!(take.ends_with("has the new variant b @shop"), "{take}");
+    assert!(peek.starts_with("Safe: command peek"), "{peek}");
+}
