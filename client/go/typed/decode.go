@@ -45,10 +45,6 @@ func unless(fits bool, target reflect.Value) *mismatch {
 	return &mismatch{problem: "does not have the type " + target.Type().String()}
 }
 
-func unknownVariant(name string) *mismatch {
-	return &mismatch{problem: fmt.Sprintf("has the unknown variant %q", name)}
-}
-
 func unmarshal[T any](text []byte) (T, error) {
 	var parsed any
 	var value, none T
@@ -95,10 +91,11 @@ func decode(parsed any, target reflect.Value) *mismatch {
 		target.SetBool(value)
 		return unless(isBool, target)
 	case reflect.String:
-		target.SetString(text)
-		if variant, isEnum := target.Interface().(enum); isText && isEnum && !variant.IsKnown() {
-			return unknownVariant(text)
+		if _, isEnum := target.Interface().(enum); isEnum && !isText {
+			name, _, isVariant := variantOf(parsed)
+			text, isText = string(unknownVariant(name, parsed).JSON), isVariant
 		}
+		target.SetString(text)
 		return unless(isText, target)
 	case reflect.Pointer:
 		target.Set(reflect.New(target.Type().Elem()))
@@ -163,8 +160,18 @@ func decodeItems(items []any, target func(int) reflect.Value) *mismatch {
 
 func decodeMap(parsed any, target reflect.Value) *mismatch {
 	object, isObject := parsed.(map[string]any)
-	target.Set(reflect.MakeMapWithSize(target.Type(), len(object)))
+	// A map becomes a list of pairs once the enum of its keys has a variant with a value.
+	pairs, isList := parsed.([]any)
 	for name, content := range object {
+		pairs = append(pairs, []any{name, content})
+	}
+	target.Set(reflect.MakeMapWithSize(target.Type(), len(pairs)))
+	for _, item := range pairs {
+		pair, _ := item.([]any)
+		if len(pair) != 2 {
+			return unless(false, target)
+		}
+		name, content := pair[0], pair[1]
 		key, value := reflect.New(target.Type().Key()).Elem(), reflect.New(target.Type().Elem()).Elem()
 		if wrong := decode(name, key); wrong != nil {
 			return wrong.within("key")
@@ -174,7 +181,7 @@ func decodeMap(parsed any, target reflect.Value) *mismatch {
 		}
 		target.SetMapIndex(key, value)
 	}
-	return unless(isObject, target)
+	return unless(isObject || isList, target)
 }
 
 func decodeStruct(parsed any, target reflect.Value) *mismatch {
@@ -218,13 +225,7 @@ func decodeRecord(parsed any, target reflect.Value) *mismatch {
 }
 
 func decodeUnion(parsed any, target reflect.Value) *mismatch {
-	given, isVariant := parsed.(string)
-	var content any
-	if object, _ := parsed.(map[string]any); len(object) == 1 {
-		for given, content = range object {
-			isVariant = true
-		}
-	}
+	given, content, isVariant := variantOf(parsed)
 	if !isVariant {
 		return unless(false, target)
 	}
@@ -239,5 +240,6 @@ func decodeUnion(parsed any, target reflect.Value) *mismatch {
 			return decode(content, variant.Elem()).within(name)
 		}
 	}
-	return unknownVariant(given)
+	target.Field(0).Set(reflect.ValueOf(OneOf{unknown: unknownVariant(given, parsed)}))
+	return nil
 }

@@ -24,7 +24,7 @@ func TestValueThatDoesNotFitIsAMismatchWithItsPlace(t *testing.T) {
 	for text, want := range map[string]string{
 		`[{}]`:                             "at 0.number is missing",
 		`[{"number":256}]`:                 "at 0.number does not have the type uint8",
-		`[{"number":1,"color":"blue"}]`:    `at 0.color has the unknown variant "blue"`,
+		`[{"number":1,"color":7}]`:         "at 0.color does not have the type typed.color",
 		`[{"number":1,"code":"AQID"}]`:     "at 0.code does not have the type [2]uint8",
 		`[{"number":1,"code":[1,2]}]`:      "at 0.code does not have the type [2]uint8",
 		`[{"number":1,"hold":"5000000h"}]`: "at 0.hold does not have the type time.Duration",
@@ -54,5 +54,26 @@ func TestNullDiffersFromAbsentInANullableField(t *testing.T) {
 		if again, _ := json.Marshal(encoded); err != nil || string(again) != text {
 			t.Errorf("%s: got %s, %v", text, again, err)
 		}
+	}
+}
+
+func TestUnknownVariantGoesBackAsItCame(t *testing.T) {
+	type paint struct {
+		OneOf
+
+		Plain *color         `hostd:"plain"`
+		Mixed *map[color]int `hostd:"mixed"`
+	}
+	text := `[{"plain":"blue"},{"plain":{"rgb":[1,2,3]}},{"mixed":[[{"gray":1},2]]},"none",{"foil":{"id":9007199254740993}}]`
+	paints, err := unmarshal[[]paint]([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if *paints[0].Plain != "blue" || paints[0].Unrecognized() != nil || paints[4].Unrecognized().Name != "foil" {
+		t.Errorf("got %+v", paints)
+	}
+	encoded, err := encode(reflect.ValueOf(paints), 0)
+	if again, _ := json.Marshal(encoded); err != nil || string(again) != text {
+		t.Errorf("got %s, %v", again, err)
 	}
 }

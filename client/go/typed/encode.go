@@ -43,6 +43,9 @@ func encode(value reflect.Value, depth int) (any, error) {
 	}
 	switch value.Kind() {
 	case reflect.String:
+		if variant, isEnum := value.Interface().(enum); isEnum {
+			return encodeName(variant, value.String()), nil
+		}
 		// json.Marshal would replace what is not UTF-8. A node takes this form for keys, and refuses it for text.
 		if !utf8.ValidString(value.String()) {
 			return map[string][]byte{"base64": []byte(value.String())}, nil
@@ -136,6 +139,9 @@ func encodeStruct(value reflect.Value, depth int) (_ any, err error) {
 
 func encodeUnion(value reflect.Value, depth int) (any, error) {
 	var set []any
+	if unknown := value.Field(0).Interface().(OneOf).unknown; unknown != nil {
+		set = append(set, unknown.JSON)
+	}
 	for name, variant := range members(value) {
 		switch {
 		case variant.IsZero():

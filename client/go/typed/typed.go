@@ -1,7 +1,8 @@
 // Package typed converts between Go values and the typed JSON of a plugin's schema. The code that
 // "hostctl plugin client --lang go" writes rests on it.
 //
-// Programs meet [Some], [Date], [WatchOptions], [RowEvent], [Message] and [ErrMismatch]. The rest is for generated code.
+// Programs meet [Some], [Date], [WatchOptions], [RowEvent], [Message], [UnknownVariant] and [ErrMismatch]. The rest is
+// for generated code.
 //
 // A record is a struct whose fields have their names in the tag "hostd". A struct without tags is a tuple, struct{} is
 // unit, and a pointer is an option. An enum is a string type with the method IsKnown, or a struct that embeds [OneOf].
@@ -18,12 +19,14 @@ import (
 )
 
 // ErrMismatch matches the error for a value from the plugin that does not have the type for which the client was
-// generated, such as a new variant of an enum. A write has taken effect.
+// generated. A write has taken effect.
 var ErrMismatch = errors.New("generate the client again with `hostctl plugin client`")
 
 // OneOf marks a struct as an enum with values. Exactly one of its other fields is set: a bool for a variant without a
-// value, or a pointer to the value.
-type OneOf struct{}
+// value, or a pointer to the value. None is set for a variant that is [OneOf.Unrecognized].
+type OneOf struct {
+	unknown *UnknownVariant
+}
 
 // Nullable is a field that can be absent, null or a value. Its zero value is absent.
 type Nullable[T any] struct {

@@ -13,6 +13,8 @@ use hostd_schema::calendar::parse_utc;
 use percent_encoding::percent_decode;
 use serde_json::Value as Json;
 
+use super::Encode as _;
+
 /// A value that a plugin sends.
 pub trait Decode: Sized {
     /// Reads the value.
@@ -110,13 +112,38 @@ impl BytesAs {
     fn input(self, value: Reply) -> Input {
         Input { value, bytes: self }
     }
+
+    /// The typed JSON of a value, as far as it shows its type.
+    fn json(self, value: &Reply) -> Json {
+        match (value, self) {
+            (Reply::Nil | Reply::Ok, _) => Json::Null,
+            (Reply::Integer(number), _) => number.to_json(),
+            (Reply::Double(number), _) => number.to_json(),
+            (Reply::Text(text), _) => text.to_json(),
+            (Reply::Bytes(word), Self::Base64) => (word == b"true").into(),
+            (Reply::Bytes(bytes), _) => bytes.to_json(),
+            (Reply::Array(items), _) => items.iter().map(|item| self.json(item)).collect(),
+            (Reply::Map(pairs), _) => {
+                let members = pairs.iter().map(|(key, value)| match key {
+                    Reply::Text(name) => Some((name, self.json(value))),
+                    _ => None,
+                });
+                members.collect::<Option<_>>().unwrap_or_else(|| {
+                    let pair = |it: &(_, _)| vec![self.json(&it.0), self.json(&it.1)];
+                    pairs.iter().map(pair).collect()
+                })
+            }
+        }
+    }
 }
 
 impl Input {
     /// A row or a payload.
     pub(super) fn from_json(text: &[u8]) -> Result<Self, Mismatch> {
         let json = serde_json::from_slice(text).map_err(|_| Mismatch::is_not("JSON"))?;
-        Ok(BytesAs::Base64.input(reply_of(json)))
+        // Nothing else in JSON becomes bytes, so a `bool` in an unknown variant keeps its type.
+        let reply = reply_of(json, |value| Reply::Bytes(value.to_string().into()));
+        Ok(BytesAs::Base64.input(reply))
     }
 
     /// A primary key as watches show it, as a record with these fields.
@@ -149,6 +176,24 @@ impl Input {
         };
         let name = text_of(&name).ok_or_else(|| Mismatch::is_not("a variant"))?;
         Ok((name.into(), self.bytes.input(value)))
+    }
+
+    /// The name of an enum's variant.
+    pub fn variant_name(&self) -> Result<&str, Mismatch> {
+        let name = match &self.value {
+            Reply::Map(pairs) if pairs.len() == 1 => &pairs[0].0,
+            name => name,
+        };
+        text_of(name).ok_or_else(|| Mismatch::is_not("a variant"))
+    }
+
+    /// The typed JSON of the variant with this name.
+    pub(super) fn into_json(self, name: &str) -> Json {
+        let Reply::Map(pairs) = self.value else {
+            return name.into();
+        };
+        let values = pairs.iter().map(|(_, value)| self.bytes.json(value));
+        values.map(|value| (name, value)).collect()
     }
 
     /// The items of an array, or the pairs of a map.
@@ -211,10 +256,11 @@ fn text_of(reply: &Reply) -> Option<&str> {
     }
 }
 
-fn reply_of(json: Json) -> Reply {
+fn reply_of(json: Json, of_bool: fn(bool) -> Reply) -> Reply {
+    let reply_of = |json| reply_of(json, of_bool);
     match json {
         Json::Null => Reply::Nil,
-        Json::Bool(value) => Reply::Integer(value.into()),
+        Json::Bool(value) => of_bool(value),
         Json::Number(number) => match number.as_i64() {
             Some(integer) => Reply::Integer(integer),
             None => number.as_f64().map_or(Reply::Nil, Reply::Double),
@@ -302,7 +348,12 @@ impl Decode for () {
 
 impl Decode for Reply {
     fn decode(input: Input) -> Result<Self, Mismatch> {
-        Ok(input.value)
+        Ok(match input.bytes {
+            BytesAs::Base64 => reply_of(input.bytes.json(&input.value), |it| {
+                Self::Integer(it.into())
+            }),
+            _ => input.value,
+        })
     }
 }
 

@@ -22,7 +22,8 @@ macro_rules! __record {
     };
 }
 
-/// Implements `Encode` and `Decode` for an enum: `variants!(Status { Open = "open", Paid(value) = "paid" })`.
+/// Implements `Encode` and `Decode` for an enum: `variants!(Status { Open = "open", Paid(value) = "paid" } else Other)`.
+/// The variant after `else` takes all other names. Without it, they are a mismatch.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __variants {
@@ -32,11 +33,12 @@ macro_rules! __variants {
     (@json $name:literal $value:ident) => {
         [($name, $crate::typed::Encode::to_json($value))].into_iter().collect()
     };
-    ($enum:ident { $($variant:ident $(($value:ident))? = $name:literal),* $(,)? }) => {
+    ($enum:ident { $($variant:ident $(($value:ident))? = $name:literal),* $(,)? } $(else $unknown:ident)?) => {
         impl $crate::typed::Encode for $enum {
             fn to_json(&self) -> $crate::typed::Json {
                 match self {
                     $(Self::$variant $(($value))? => $crate::__variants!(@json $name $($value)?),)*
+                    $(Self::$unknown(unknown) => $crate::typed::Encode::to_json(unknown),)?
                 }
             }
         }
@@ -44,6 +46,10 @@ macro_rules! __variants {
         impl $crate::typed::Decode for $enum {
             #[allow(unused, reason = "perhaps no variant has a value")]
             fn decode(input: $crate::typed::Input) -> Result<Self, $crate::typed::Mismatch> {
+                let known: &[&str] = &[$($name),*];
+                $(if !known.contains(&input.variant_name()?) {
+                    return $crate::typed::Decode::decode(input).map(Self::$unknown);
+                })?
                 let (name, content) = input.variant()?;
                 match name.as_str() {
                     $($name => {

@@ -1,7 +1,7 @@
 //! What the code of `hostctl plugin client --lang rust` rests on: calls, live queries and watches with a plugin's own types.
 //!
-//! Programs meet [`Error`], [`Live`], [`RowEvent`] and [`Message`]. The rest is for generated code. `docs/reference/schema.md` specifies the
-//! conversions.
+//! Programs meet [`Error`], [`Live`], [`RowEvent`], [`Message`], [`UnknownName`] and [`UnknownVariant`]. The rest is for generated
+//! code. `docs/reference/schema.md` specifies the conversions.
 
 mod calendar;
 mod call;
@@ -11,6 +11,7 @@ mod encode;
 mod libraries;
 mod live;
 mod macros;
+mod unknown;
 mod watch;
 
 use std::fmt;
@@ -26,6 +27,7 @@ pub use live::Live;
 pub use rust_decimal::Decimal;
 /// A timestamp is a [`time::OffsetDateTime`], and a calendar date a [`time::Date`].
 pub use time;
+pub use unknown::{UnknownName, UnknownVariant};
 #[cfg(feature = "uuid")]
 pub use uuid::Uuid;
 pub use watch::{Message, RowEvent, TableWatcher, TopicWatcher};

@@ -48,3 +48,17 @@ export class OutcomeUnknownError extends HostdError {
 export function failure(code: string, message: string, cause?: unknown): HostdError {
   return new HostdError({ code, message }, cause === undefined ? undefined : { cause });
 }
+
+/** @internal Whether this runs in a browser, whose pages show the messages of errors to their visitors. */
+export function isInPage(): boolean {
+  return globalThis.location !== undefined;
+}
+
+/** @internal What a visitor reads if the page and the cluster do not fit together. */
+export const RELOAD = "this page is out of date; reload the page";
+
+/** @internal An error with advice for developers. A page gets the `plain` words instead, and that error as their cause. */
+export function advised(code: string, plain: string, message: string, cause?: unknown): HostdError {
+  const error = failure(code, message, cause);
+  return isInPage() ? failure(code, plain, error) : error;
+}

@@ -6,8 +6,8 @@
  */
 
 import type { Client } from "./client.js";
-import { type ErrorDetails, failure, HostdError, RejectedError } from "./errors.js";
-import { decodeReply, encode } from "./json.js";
+import { type ErrorDetails, failure, HostdError, isInPage, RejectedError, RELOAD } from "./errors.js";
+import { decode as parse, decodeReply, encode } from "./json.js";
 import type { Live } from "./live.js";
 import { formatTime, readTime, withExactJson } from "./time.js";
 import type { Json, LiveOptions, Reply, RequestOptions, WatchEvent, WatchOptions as UntypedOptions } from "./types.js";
@@ -26,7 +26,8 @@ export class MismatchError extends HostdError {
   ) {
     const place = path.length > 0 ? ` at ${path.join(".")}` : "";
     const advice = "generate the client again with `hostctl plugin client`";
-    super({ code: "mismatch", message: `the plugin's value${place} ${problem}; ${advice}` });
+    const message = `the plugin's value${place} ${problem}; ${advice}`;
+    super({ code: "mismatch", message: isInPage() ? RELOAD : message }, isInPage() ? { cause: message } : undefined);
   }
 }
 
@@ -52,8 +53,11 @@ function mustBe(expected: string): never {
   throw failure("invalid_argument", `the plugin takes ${expected}, and got a value of another type`);
 }
 
-function unknownVariant(name: string): never {
-  throw new MismatchError(`has the unknown variant ${JSON.stringify(name)}`);
+/** The name of an enum's variant, and its value if it has one. */
+function variantOf(json: Json): [string, Json?] {
+  if (typeof json === "string") return [json];
+  const [only, second] = isObject(json) ? Object.entries(json) : [];
+  return only && !second ? only : isNot("a variant");
 }
 
 function decodeAt<T>(place: string | number, codec: Codec<T>, json: Json | undefined): T {
@@ -219,7 +223,7 @@ export function tuple<T extends unknown[]>(...items: { [I in keyof T]: Codec<T[I
   };
 }
 
-/** A node accepts pairs for every map, and sends an object. */
+/** A node accepts pairs for every map. It sends an object, until the enum of the keys has a variant with a value. */
 export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
   return {
     encode(entries) {
@@ -227,6 +231,7 @@ export function map<K, V>(key: Codec<K>, value: Codec<V>): Codec<Map<K, V>> {
       return Array.from(entries, ([k, v]) => [key.encode(k), value.encode(v)]);
     },
     decode(json) {
+      if (Array.isArray(json)) return new Map(list(tuple<[K, V]>(key, value)).decode(json));
       const entries = isObject(json) ? Object.entries(json) : isNot("a map");
       return new Map(entries.map(([k, v]) => [decodeAt("key", key, k), decodeAt("value", value, v)]));
     },
@@ -253,26 +258,31 @@ export function record<T>(fields: () => { [P in keyof Required<T>]: [string, Cod
   };
 }
 
-/** An enum without values. */
+/** An enum without values. A later variant is its name too, or the text of its JSON if it has a value. */
 export function names<T extends string>(...known: T[]): Codec<T> {
   return {
-    encode: (value) => value,
-    decode: (json) => known.find((name) => name === json) ?? unknownVariant(text.decode(json)),
+    encode: (value) => (known.includes(value) || !/^\{".*\}$/s.test(value) ? value : (parse(value) as Json)),
+    decode(json) {
+      const [name, content] = variantOf(json);
+      return (content === undefined ? name : encode(json)) as T;
+    },
   };
 }
 
-/** An enum with values. `variants` has each name, with a codec if the variant has a value. */
+/** An enum with values. `variants` has each name, with a codec if the variant has a value. A later one keeps its JSON. */
 export function union<T extends { kind: string; value?: unknown }>(variants: () => [T["kind"], AnyCodec?][]): Codec<T> {
   let cached: Map<string, AnyCodec | undefined> | undefined;
   const all = () => (cached ??= new Map(variants().map(([kind, codec]) => [kind, codec])));
   return {
     encode({ kind, value }) {
       const codec = all().get(kind);
-      return codec ? { [kind]: codec.encode(value) } : kind;
+      if (codec) return { [kind]: codec.encode(value) };
+      return all().has(kind) || value === undefined ? kind : { [kind]: value as Json };
     },
     decode(json) {
-      const [kind, content] = (isObject(json) ? Object.entries(json)[0] : undefined) ?? [text.decode(json), null];
-      const codec = all().has(kind) ? all().get(kind) : unknownVariant(kind);
+      const [kind, content] = variantOf(json);
+      if (!all().has(kind) && content !== undefined) return { kind, value: content } as T;
+      const codec = all().get(kind);
       return (codec ? { kind, value: decodeAt(kind, codec, content) } : { kind }) as T;
     },
   };

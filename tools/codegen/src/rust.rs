@@ -13,6 +13,8 @@ pub const KEYWORDS: &str = "abstract as async await become box break const conti
 const TYPES: &str = "AsRef Box BTreeMap Clone Copy Debug Default Duration Err Error From None Ok Option Result Some String \
     SystemTime Vec";
 const STEP: &str = "    ";
+/// The variant of each enum for those that the plugin adds later. Many plugins have an `Unknown` of their own.
+const UNKNOWN: &str = "UnknownVariant";
 
 const HEAD: &str = "
 // The plugin chooses the names, the types and the help, and a program uses only some of them.
@@ -241,7 +243,7 @@ impl {client} {{
                 let members = fields.iter().zip(&names);
                 let members =
                     members.map(|(field, name)| format!("{name} = {}", quote(&field.name)));
-                conversion(out, "record", ty, &members.collect::<Vec<_>>());
+                conversion(out, "record", ty, &members.collect::<Vec<_>>(), "");
             }
             Shape::Names(names) => {
                 let variant = |name: &String| Variant {
@@ -252,11 +254,12 @@ impl {client} {{
                     out,
                     "#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]"
                 );
-                self.enumeration(out, index, &names.iter().map(variant).collect::<Vec<_>>());
+                let variants: Vec<_> = names.iter().map(variant).collect();
+                self.enumeration(out, index, &variants, "UnknownName");
             }
             Shape::Union(variants) => {
                 emit!(out, "#[derive(Clone, Debug, PartialEq)]");
-                self.enumeration(out, index, variants);
+                self.enumeration(out, index, variants, "UnknownVariant");
             }
         }
     }
@@ -296,9 +299,10 @@ impl {client} {{
         }
     }
 
-    fn enumeration(&self, out: &mut String, index: usize, variants: &[Variant]) {
+    /// `unknown` is the type in `typed` that holds any other variant.
+    fn enumeration(&self, out: &mut String, index: usize, variants: &[Variant], unknown: &str) {
         let names = variants.iter().map(|variant| &variant.name);
-        let names = Scope::new(&[KEYWORDS]).take_all(Case::Pascal, names);
+        let names = Scope::new(&[KEYWORDS, UNKNOWN]).take_all(Case::Pascal, names);
         let mut members = Vec::new();
         emit!(out, "pub enum {} {{", self.types[index]);
         for (variant, name) in variants.iter().zip(names) {
@@ -311,8 +315,10 @@ impl {client} {{
                 members.push(format!("{name} = {literal}"));
             }
         }
-        emit!(out, "}}");
-        conversion(out, "variants", &self.types[index], &members);
+        emit!(out, "    /// A variant that is newer than this client.");
+        emit!(out, "    {UNKNOWN}(typed::{unknown}),\n}}");
+        let rest = format!(" else {UNKNOWN}");
+        conversion(out, "variants", &self.types[index], &members, &rest);
     }
 
     fn error(&self, out: &mut String) {
@@ -450,9 +456,10 @@ fn step(argument: &Argument, name: &str) -> String {
     }
 }
 
-fn conversion(out: &mut String, macro_name: &str, ty: &str, members: &[String]) {
+fn conversion(out: &mut String, macro_name: &str, ty: &str, members: &[String], rest: &str) {
     let open = format!("typed::{macro_name}!({ty} {{ ");
-    emit!(out, "\n{}", list("", STEP, &open, members, " });"));
+    let close = format!(" }}{rest});");
+    emit!(out, "\n{}", list("", STEP, &open, members, &close));
 }
 
 pub(super) fn quote(text: &str) -> String {

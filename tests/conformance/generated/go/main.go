@@ -207,10 +207,9 @@ func olderClient(ctx context.Context, older *awkward.Client) {
 	// The command live-find has the name LiveFind.
 	equal(must(first(older.LiveFind2(ctx, "a/b", math.MaxUint64, hostd.WithPlugin("zoo")))), &awkward.FindReply{ID: math.MaxUint64})
 	equal(must(older.List(ctx, []string{"a"}, []uint16{7}, hostd.WithPlugin("zoo")))[0].V1, 7)
-	_, err := older.EchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo"))
-	equal(errors.Is(err, typed.ErrMismatch) && strings.Contains(err.Error(), `unknown variant "zoo"`), true)
-	_, err = first(older.LiveEchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo")))
-	equal(errors.Is(err, typed.ErrMismatch), true)
+	reply := must(older.EchoOrigin(ctx, awkward.EchoOriginOrigin{Zoo: typed.Some("a")}, hostd.WithPlugin("zoo")))
+	equal(reply.Unrecognized().Name, "zoo")
+	equal(must(first(older.LiveEchoOrigin(ctx, awkward.EchoOriginOrigin{OneOf: reply.OneOf}, hostd.WithPlugin("zoo")))), reply)
 }
 
 func withoutSchema(ctx context.Context, k *kv.Client) {

@@ -167,10 +167,9 @@ async def live_queries(z: zoo.ZooClient, concurrent: zoo.AsyncZooClient) -> None
 def older_client(older: awkward.AwkwardClient) -> None:
     assert [awkward.Client.A_PLUS.value, awkward.Client.A.value] == ["A+", "A"]
     assert older.find("a/b", MOST) == awkward.FindReply(id=MOST)
-    with raises(typed.MismatchError, "unknown variant 'zoo'"):
-        older.echo_origin(awkward.EchoOriginOriginZoo("a"))
-    with raises(typed.MismatchError, "unknown variant 'zoo'"):
-        next(older.live_echo_origin(awkward.EchoOriginOriginZoo("a")))
+    unknown: Any = older.echo_origin(awkward.EchoOriginOriginZoo("a"))
+    assert unknown == typed.UnknownVariant("zoo", {"zoo": "a"})
+    assert next(older.live_echo_origin(unknown)).value == unknown
     # The command live-find has the name live_find.
     assert next(older.live_find2("a/b", MOST)).value == awkward.FindReply(id=MOST)
 

@@ -245,17 +245,26 @@ typed::record!(FindReply { id = "id", removed = "removed" });
 #[derive(Clone, Debug, PartialEq)]
 pub enum EchoOriginOrigin {
     Zoo(String),
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownVariant),
 }
 
-typed::variants!(EchoOriginOrigin { Zoo(value) = "zoo" });
+typed::variants!(EchoOriginOrigin { Zoo(value) = "zoo" } else UnknownVariant);
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum EchoOriginReply {
     Wild,
     Bought(u32),
+    UnknownVariant_,
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownVariant),
 }
 
-typed::variants!(EchoOriginReply { Wild = "wild", Bought(value) = "bought" });
+typed::variants!(EchoOriginReply {
+    Wild = "wild",
+    Bought(value) = "bought",
+    UnknownVariant_ = "unknown-variant",
+} else UnknownVariant);
 
 #[derive(Clone, PartialEq)]
 pub struct Error_ {
@@ -306,6 +315,8 @@ pub enum Client {
     APlus,
     A,
     AMinus,
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownName),
 }
 
 typed::variants!(Client {
@@ -317,7 +328,7 @@ typed::variants!(Client {
     APlus = "A+",
     A = "A",
     AMinus = "A-",
-});
+} else UnknownVariant);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Self_ {
@@ -333,6 +344,8 @@ pub enum Expression {
     Not(Box<Expression>),
     Sum((Box<Expression>, Option<Box<Expression>>)),
     Maybe(Option<u8>),
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownVariant),
 }
 
 typed::variants!(Expression {
@@ -340,7 +353,7 @@ typed::variants!(Expression {
     Not(value) = "not",
     Sum(value) = "sum",
     Maybe(value) = "maybe",
-});
+} else UnknownVariant);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ThenReply {

@@ -6,7 +6,7 @@ mod zoo_client;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use awkward_client::{AwkwardClient, EchoOriginOrigin, FindReply};
+use awkward_client::{AwkwardClient, EchoOriginOrigin, EchoOriginReply, FindReply};
 use hostd_client::typed::time::format_description::well_known::Rfc3339;
 use hostd_client::typed::time::{Date, OffsetDateTime};
 use hostd_client::typed::{Decimal, RowEvent, Uuid};
@@ -251,13 +251,14 @@ async fn older_client(older: &AwkwardClient) -> Result<()> {
         older.find("a/b", id).await?,
         Some(FindReply { id, removed: None })
     );
-    let error = older
-        .echo_origin(&EchoOriginOrigin::Zoo("a".into()))
-        .await
-        .unwrap_err();
-    assert!(
-        error.to_string().contains(r#"unknown variant "zoo""#),
-        "{error}"
-    );
+    let origin = EchoOriginOrigin::Zoo("a".into());
+    let reply = older.echo_origin(&origin).await?;
+    assert_eq!(older.live_echo_origin(&origin).next().await??, reply);
+    let EchoOriginReply::UnknownVariant(unknown) = reply.clone() else {
+        panic!("{reply:?}");
+    };
+    assert_eq!(unknown.name(), "zoo");
+    let sent_back = EchoOriginOrigin::UnknownVariant(unknown);
+    assert_eq!(older.echo_origin(&sent_back).await?, reply);
     Ok(())
 }

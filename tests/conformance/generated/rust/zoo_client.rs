@@ -341,17 +341,25 @@ pub enum Origin {
     Wild,
     Zoo(String),
     Bred(OriginBredValue),
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownVariant),
 }
 
-typed::variants!(Origin { Wild = "wild", Zoo(value) = "zoo", Bred(value) = "bred" });
+typed::variants!(Origin {
+    Wild = "wild",
+    Zoo(value) = "zoo",
+    Bred(value) = "bred",
+} else UnknownVariant);
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialOrd, PartialEq)]
 pub enum Diet {
     Plants,
     RawMeat,
+    /// A variant that is newer than this client.
+    UnknownVariant(typed::UnknownName),
 }
 
-typed::variants!(Diet { Plants = "plants", RawMeat = "raw_meat" });
+typed::variants!(Diet { Plants = "plants", RawMeat = "raw_meat" } else UnknownVariant);
 
 #[derive(Clone, PartialEq)]
 pub struct Animal {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 
 import { connect, NotFoundError } from "@hostd/client";
-import { formatTime, MismatchError, parseTime } from "@hostd/client/typed";
+import { formatTime, parseTime } from "@hostd/client/typed";
 
 import { AwkwardClient } from "./awkward_client.js";
 import { KvClient } from "./kv_client.js";
@@ -132,9 +132,14 @@ async function liveQueries(zoo: ZooClient): Promise<void> {
 
 async function olderClient(older: AwkwardClient): Promise<void> {
   assert.deepEqual(await older.find("a/b", MOST), { id: MOST });
-  const isUnknown = (error: unknown) => error instanceof MismatchError && error.message.includes('unknown variant "zoo"');
-  await assert.rejects(older.echoOrigin({ kind: "zoo", value: "a" }), isUnknown);
-  await assert.rejects(older.live.echoOrigin({ kind: "zoo", value: "a" })[Symbol.asyncIterator]().next(), isUnknown);
+  // The type of the reply lacks the first variant, and that of the argument the second too.
+  for (const origin of [{ kind: "zoo", value: "a" }, { kind: "bred", value: { father: null, mother: "1" } }]) {
+    assert.deepEqual(await older.echoOrigin(origin as never), origin);
+    for await (const reply of older.live.echoOrigin(origin as never)) {
+      assert.deepEqual(reply, origin);
+      break;
+    }
+  }
 }
 
 async function withoutSchema(kv: KvClient): Promise<void> {

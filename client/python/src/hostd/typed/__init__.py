@@ -1,11 +1,12 @@
 """What the code of `hostctl plugin client --lang python` rests on: a client with a plugin's own types.
 
-Programs meet `MismatchError`, the types of watches, and times with nanoseconds. The rest is for generated code.
+Programs meet `MismatchError`, `UnknownVariant`, the types of watches, and times with nanoseconds. The rest is for
+generated code.
 """
 
 from ._plugin import AsyncPlugin, Plugin
 from ._time import NanoDatetime, NanoTimedelta, format_time, parse_time
-from ._values import ABSENT, Absent, MismatchError, Variant, decode, encode
+from ._values import ABSENT, Absent, MismatchError, UnknownVariant, Variant, decode, encode
 from ._watch import AsyncWatch, Marker, Message, Removed, Row, RowEvent, Watch
 
 __all__ = [
@@ -22,6 +23,7 @@ __all__ = [
     "Removed",
     "Row",
     "RowEvent",
+    "UnknownVariant",
     "Variant",
     "Watch",
     "decode",

@@ -14,6 +14,7 @@ import typing
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from decimal import Decimal
+from json import dumps
 from typing import Any, ClassVar
 from uuid import UUID
 
@@ -46,6 +47,15 @@ class Variant:
         cls.schema_name = name
 
 
+@dataclasses.dataclass(frozen=True)
+class UnknownVariant:
+    """A variant of an enum with values that is newer than the generated client. It can be sent back."""
+
+    name: str
+    json: Any = dataclasses.field(repr=False, hash=False)
+    """Its typed JSON: `"name"`, or `{"name": value}`. It may have secrets."""
+
+
 def encode(value: object, annotation: Any = Any) -> Any:
     """The typed JSON of a value. The node checks it, and names the field that is wrong.
 
@@ -67,7 +77,9 @@ def encode(value: object, annotation: Any = Any) -> Any:
         case str() if choices == [bytes]:
             raise TypeError("the plugin takes bytes here, not a str; convert it with .encode()")
         case enum.Enum():
-            return value.value
+            return getattr(value, "_json", value.value)
+        case UnknownVariant():
+            return value.json
         case None | int() | float() | str():
             return value
         case bytes() | bytearray() | memoryview():
@@ -97,7 +109,9 @@ def _encode_collection(value: Mapping[Any, Any] | Sequence[Any], annotation: Any
         if dataclasses.is_dataclass(annotation):
             raise TypeError(f"the plugin takes a record here, not a {type(value).__name__}; use the generated class")
         key, item = arguments if origin is dict else (Any, Any)
-        return {str(encode(k, key)): encode(v, item) for k, v in value.items()}
+        pairs = [[encode(k, key), encode(v, item)] for k, v in value.items()]
+        # A node takes only pairs once the enum of the keys has a variant with a value.
+        return pairs if isinstance(key, enum.EnumType) else {str(k): v for k, v in pairs}
     if origin is tuple and len(arguments) == len(value):
         return [encode(item, hint) for item, hint in zip(value, arguments, strict=True)]
     return [encode(item, arguments[0] if origin is list else Any) for item in value]
@@ -132,6 +146,8 @@ def decode(annotation: Any, json: Any, path: str = "") -> Any:
         return [decode(arguments[0], item, f"{path}.{index}") for index, item in enumerate(json)]
     if origin is tuple and isinstance(json, list) and len(json) == len(arguments):
         return tuple(decode(arguments[index], item, f"{path}.{index}") for index, item in enumerate(json))
+    if origin is dict and isinstance(json, list):
+        return dict(decode(types.GenericAlias(tuple, arguments), pair, path) for pair in json)
     if origin is dict and isinstance(json, dict):
         key, value = arguments
         return {decode(key, k, f"{path}.key"): decode(value, v, f"{path}.value") for k, v in json.items()}
@@ -147,11 +163,11 @@ def _instance(kind: type, json: Any, path: str) -> Any:
         # Unknown fields are ignored: a newer plugin may have more.
         fields = [field for field in _fields(kind) if field[1] in json or Absent not in typing.get_args(field[2])]
         return kind(**{attribute: decode(hint, json.get(name), f"{path}.{name}") for attribute, name, hint in fields})
-    if issubclass(kind, enum.Enum) and isinstance(json, str):
+    if issubclass(kind, enum.Enum):
         try:
             return kind(json)
         except ValueError:
-            raise _mismatch(path, f"has the unknown variant {json!r}") from None
+            return _unknown_member(kind, _split_variant(json, path)[0], json)
     sources, convert = _SCALARS.get(kind, ((), str))
     try:
         if type(json) in sources:
@@ -161,14 +177,29 @@ def _instance(kind: type, json: Any, path: str) -> Any:
     raise _mismatch(path, f"does not have the type {kind.__name__}")
 
 
-def _variant(choices: Sequence[type[Variant]], json: Any, path: str) -> Variant:
+def _unknown_member(kind: Any, name: str, json: Any) -> Any:
+    """An instance of a `StrEnum` that is none of its members. A variant with a value is the text of its JSON."""
+    text = json if isinstance(json, str) else dumps(json, separators=(",", ":"))
+    member = str.__new__(kind, text)
+    vars(member).update(_name_=name, _value_=text, _json=json)
+    # Otherwise `copy` and `pickle` would look for it among the members.
+    vars(member)["__reduce_ex__"] = lambda _: (_unknown_member, (kind, name, json))
+    return member
+
+
+def _split_variant(json: Any, path: str) -> tuple[str, Any]:
     name, content = next(iter(json.items())) if isinstance(json, dict) and len(json) == 1 else (json, None)
     if not isinstance(name, str):
         raise _mismatch(path, "is not a variant")
+    return name, content
+
+
+def _variant(choices: Sequence[type[Variant]], json: Any, path: str) -> Variant | UnknownVariant:
+    name, content = _split_variant(json, path)
     for choice in choices:
         if choice.schema_name == name:
             return choice(*(decode(hint, content, f"{path}.{name}") for _, _, hint in _fields(choice)))
-    raise _mismatch(path, f"has the unknown variant {name!r}")
+    return UnknownVariant(name, json)
 
 
 def _parse_decimal(text: str) -> Decimal:
