@@ -2,7 +2,7 @@
 
 import type { Cluster } from "./cluster.js";
 import { type Connection, transferMs } from "./connection.js";
-import { failure, HostdError } from "./errors.js";
+import { advised, failure, HostdError, RELOAD } from "./errors.js";
 import { encode } from "./json.js";
 import type { Answer } from "./protocol.js";
 import { ask, type Attempts, conclude } from "./retry.js";
@@ -76,7 +76,7 @@ export class Caller {
           task.setTimeout(waitMs + timeoutMs);
         } else {
           call.mayHaveRun = true;
-          throw failure("unsupported", "the node's answer is not understood; upgrade this client");
+          throw advised("unsupported", RELOAD, "the node's answer is not understood; upgrade this client");
         }
       }
     } catch (error) {

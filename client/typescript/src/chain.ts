@@ -1,6 +1,6 @@
 /** The cursors between which the pages of a live list lie (docs/reference/live.md, "Live pages"). It must not know queries. */
 
-import { failure, type HostdError } from "./errors.js";
+import { advised, type HostdError } from "./errors.js";
 
 /** Pages that inserted rows can add to a list. Beyond them it drops its last ones. */
 const GROWTH_MAX = 256;
@@ -84,5 +84,5 @@ function unsupported(cause?: HostdError): HostdError {
   const message =
     "the command does not take the cursors of live pages: it must pass its cursor to `page`; " +
     "if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`";
-  return failure("unsupported", message, cause);
+  return advised("unsupported", "this list is not available; reload the page", message, cause);
 }

@@ -51,6 +51,13 @@ export class Client {
   readonly onStatus = (listener: (status: ClientStatus) => void): (() => void) =>
     this.#subscriptions.statusListeners.add(() => listener(this.status()));
 
+  /** Whether the site has other pages or another version of its plugin than when this page first connected. */
+  readonly isOutdated = (): boolean => this.#cluster.deploy.isOutdated;
+
+  /** Calls `listener` whenever {@link isOutdated} changes. Returns the function that stops that. */
+  readonly onOutdated = (listener: (isOutdated: boolean) => void): (() => void) =>
+    this.#cluster.deploy.listeners.add(() => listener(this.isOutdated()));
+
   /** Calls a command, such as `"incr"` or `"kv.incr"`, with positional arguments. */
   async call(command: string, args: readonly Argument[] = [], options: CallOptions = {}): Promise<Reply> {
     return decodeReply(await this.#caller.call(options.plugin, command, encodeArguments(args), options));

@@ -1,8 +1,9 @@
 /** Chooses the node that gets the requests: the leader if it can be reached. It must not know calls or sessions. */
 
 import { type Connection, type Observer, unreachable } from "./connection.js";
+import { Deploy } from "./deploy.js";
 import { Endpoint } from "./endpoint.js";
-import { failure, type HostdError } from "./errors.js";
+import { advised, type HostdError } from "./errors.js";
 import { isLoopback, type Settings, urlOfAddress } from "./settings.js";
 import { background, backoffMs, closed, sleep, type Timer } from "./task.js";
 
@@ -28,6 +29,7 @@ const REFUSALS = new Set(["unauthenticated", "permission_denied", "unsupported",
 export class Cluster {
   /** Runs when a connection has become {@link primary}, before any request is sent on it. */
   onPrimary: (() => void) | undefined;
+  readonly deploy = new Deploy();
   readonly #settings: Settings;
   readonly #endpoints = new Map<string, Endpoint>();
   #primary: Connection | undefined;
@@ -157,6 +159,7 @@ export class Cluster {
       this.#endpoints.set(url.href, new Endpoint(url, false, this.#settings, this.#observer));
     }
     if (connection === this.#primary) void this.#followLeader(connection);
+    this.deploy.see(connection.url, connection.view.deploy);
   }
 
   #forgetMembersExcept(kept: Set<string>): void {
@@ -233,5 +236,6 @@ function anyOf(attempts: Promise<Connection>[]): Promise<Connection | undefined>
 function whyUnreachable(endpoints: Endpoint[]): HostdError {
   const refusal = endpoints.find(({ isConfigured, error }) => isConfigured && error && REFUSALS.has(error.code))?.error;
   const reasons = endpoints.map(({ url, error }) => error?.message ?? `${url.host}: no answer`);
-  return refusal ?? failure("unreachable", `no node can be reached; check the addresses (${reasons.join("; ")})`);
+  const message = `no node can be reached; check the addresses (${reasons.join("; ")})`;
+  return refusal ?? advised("unreachable", "the server cannot be reached; try again later", message);
 }

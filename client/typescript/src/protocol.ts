@@ -34,6 +34,8 @@ export interface View {
   cluster: string;
   leader: number | bigint | null;
   members: { id: number | bigint; address: string; voter: boolean }[];
+  /** Only on a site. */
+  deploy?: string;
 }
 
 /** Whether a result has the shape on which the client relies. */

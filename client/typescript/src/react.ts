@@ -52,6 +52,11 @@ export function useClientStatus(client: Client): ClientStatus {
   return useSyncExternalStore(client.onStatus, client.status, () => "idle");
 }
 
+/** Whether the site has a new deploy, so that the page should offer to reload. */
+export function useIsOutdated(client: Client): boolean {
+  return useSyncExternalStore(client.onOutdated, client.isOutdated, () => false);
+}
+
 interface Store<State> {
   readonly onChange: (listener: () => void) => () => void;
   readonly snapshot: () => State;

@@ -2,7 +2,7 @@
 
 import type { Cluster } from "./cluster.js";
 import { type Connection, errorOf } from "./connection.js";
-import { HostdError, NotFoundError, OutcomeUnknownError, RejectedError } from "./errors.js";
+import { HostdError, isInPage, NotFoundError, OutcomeUnknownError, RejectedError } from "./errors.js";
 import type { Answer } from "./protocol.js";
 import { backoffMs, sleep, type Task } from "./task.js";
 
@@ -103,5 +103,6 @@ export function conclude(error: HostdError, mayHaveRun: boolean): HostdError {
   // Codes such as `no_leader` promise that nothing has happened.
   const code = RETRIES.get(error.code)?.mayHaveRun === false ? "timeout" : error.code;
   const message = `the write may have taken effect; check that before you repeat it without a key: ${error.message}`;
-  return new OutcomeUnknownError({ code, message }, { cause: error.cause ?? error });
+  const plain = "there was no answer; reload the page to see if this was done";
+  return new OutcomeUnknownError({ code, message: isInPage() ? plain : message }, { cause: error.cause ?? error });
 }

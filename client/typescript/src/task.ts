@@ -1,6 +1,6 @@
 /** The lifetime of one call, watch or live query: its deadline and its cancellation. It must not know the protocol. */
 
-import { failure, type HostdError } from "./errors.js";
+import { advised, failure, type HostdError, isInPage } from "./errors.js";
 
 export type Timer = ReturnType<typeof setTimeout>;
 
@@ -60,7 +60,9 @@ export class Task {
     if (ms > TIMER_MS_MAX) return;
     const expire = () => {
       const reason = this.trouble ? `: ${this.trouble.message}` : "; try again, or allow more time with timeoutMs";
-      this.stop(failure(this.trouble?.code ?? "timeout", `timed out after ${Math.round(ms)} ms${reason}`));
+      const [code, message] = [this.trouble?.code ?? "timeout", `timed out after ${Math.round(ms)} ms${reason}`];
+      const cause = isInPage() ? this.trouble : undefined;
+      this.stop(advised(code, "the server does not answer; try again later", message, cause));
     };
     this.#timer = background(setTimeout(expire, ms));
   }

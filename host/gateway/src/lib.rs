@@ -13,6 +13,7 @@
 
 mod admission;
 mod answer;
+mod audience;
 mod auth;
 mod boxed;
 mod burst;

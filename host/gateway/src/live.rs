@@ -10,6 +10,7 @@ use hostd_protocol::{Call, CallError, Outcome};
 use hostd_schema::{Dates, Schema};
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::audience::Audience;
 use crate::refused::Refused;
 
 /// The live queries of one connection. They end when both parts are dropped.
@@ -66,6 +67,8 @@ pub struct LiveReply {
     pub dates: Dates,
     /// Untyped and typed.
     json: [OnceLock<Box<RawValue>>; 2],
+    /// A rejection as visitors read it.
+    plain: OnceLock<Box<RawValue>>,
 }
 
 impl LiveReply {
@@ -77,11 +80,18 @@ impl LiveReply {
             command,
             dates,
             json: Default::default(),
+            plain: OnceLock::new(),
         }
     }
 
     /// The reply, or the error object of a rejection. It is encoded once for all subscribers.
-    pub(crate) fn json(&self, is_typed: bool) -> &RawValue {
+    pub(crate) fn json(&self, is_typed: bool, audience: Audience) -> &RawValue {
+        if let (Err(rejection), Audience::Visitors) = (&self.outcome, audience) {
+            return self.plain.get_or_init(|| {
+                let refused = audience.adapt(CallError::from(rejection.clone()).into());
+                to_raw_value(&refused.to_json()).unwrap_or_default()
+            });
+        }
         self.json[usize::from(is_typed)].get_or_init(|| {
             let command = self.schema.command(&self.command).filter(|_| is_typed);
             let value = match (&self.outcome, command) {
@@ -101,4 +111,19 @@ impl LiveReply {
 /// The text of JSON, as a part of a larger document. `None` if it is no JSON.
 pub(crate) fn raw(json: Vec<u8>) -> Option<Box<RawValue>> {
     RawValue::from_string(String::from_utf8(json).ok()?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use hostd_protocol::{Rejection, RejectionCode};
+
+    use super::*;
+
+    #[test]
+    fn visitors_and_operators_share_a_rejection_but_not_its_advice() {
+        let rejection = Rejection::new(RejectionCode::TooLarge, "see `hostctl plugin limits`");
+        let reply = LiveReply::new(Err(rejection), Arc::default(), "a".into(), Dates::default());
+        let has_advice = |audience| reply.json(true, audience).get().contains("hostctl");
+        assert!(has_advice(Audience::Operators) && !has_advice(Audience::Visitors));
+    }
 }

@@ -171,6 +171,11 @@ pub trait Catalogue {
         Ok(None)
     }
 
+    /// Identifies the pages and the version of a site's plugin that run now. A rollback brings back the earlier text.
+    fn site_deploy(&self, _plugin: &str) -> Option<String> {
+        None
+    }
+
     /// A piece of a site's file; `None` if it is gone, or cannot be read.
     fn site_piece(&self, _digest: &Digest) -> Option<Arc<[u8]>> {
         None

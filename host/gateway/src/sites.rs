@@ -8,6 +8,8 @@ use hyper::Request;
 use hyper::header::HOST;
 use thiserror::Error;
 
+use crate::audience::Audience;
+
 /// How a node tells the requests for its sites.
 #[derive(Clone, Debug, Default)]
 pub struct Sites {
@@ -15,6 +17,8 @@ pub struct Sites {
     pub hosts: Vec<SiteHost>,
     /// Whether any page on this machine may be a site's own. The proxy of a dev server can hide the name that the browser uses.
     pub trusts_local_pages: bool,
+    /// Whether the errors of sites keep their advice for operators, because the only visitor is the developer.
+    pub shows_advice: bool,
 }
 
 /// A host name, and the plugin whose site it has.
@@ -57,6 +61,15 @@ impl FromStr for SiteHost {
 }
 
 impl Sites {
+    /// Who reads the errors of a request to a site, or else to the node's own origin.
+    pub(crate) fn audience(&self, is_site: bool) -> Audience {
+        if is_site && !self.shows_advice {
+            Audience::Visitors
+        } else {
+            Audience::Operators
+        }
+    }
+
     /// The site whose host name a request has.
     pub(crate) fn find<B>(&self, request: &Request<B>) -> Option<&SiteHost> {
         self.hosts.first()?;

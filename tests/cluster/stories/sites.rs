@@ -12,6 +12,8 @@ use crate::support::{noise, story_with};
 const OLD: &str = "/assets/index-AAAAAAA1.js";
 const NEW: &str = "/assets/index-BBBBBBB2.js";
 
+const NOT_ALLOWED: &str = "you are not allowed to do this";
+
 const RULES: &str = "rules = ['default call web.*', 'default call ticket.*', 'default observe']";
 
 /// A project whose build command copies `src` to `dist`.
@@ -67,6 +69,23 @@ fn deploy(cluster: &Cluster, project: &Path) -> Result<String> {
         "{output:?}"
     );
     Ok(output.stdout + &output.stderr)
+}
+
+/// Checks that a visitor does not read the advice, and that the operator of the first node does.
+fn only_the_log_has(cluster: &mut Cluster, refused: &HttpResponse, advice: &str) -> Result<()> {
+    ensure!(!refused.text().contains(advice), "{}", refused.text());
+    let node = cluster.node(1)?;
+    wait_for("the advice is logged", WAIT_TIMEOUT, || {
+        node.log_since_start().contains(advice)
+    })?;
+    Ok(())
+}
+
+/// The property `deploy` of the answer to `hello`.
+fn deploy_of(site: &str) -> Result<String> {
+    let answers = over_socket(site, r#""op":"members""#)?;
+    let (_, rest) = answers.split_once(r#""deploy":""#).context("no deploy")?;
+    Ok(rest.chars().take_while(|it| *it != '"').collect())
 }
 
 fn wait_for_page(sites: &[String], text: &str) -> Result<()> {
@@ -136,6 +155,7 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
         files_are_served(&sites[1], &script)?;
         ensure!(deploy(cluster, &project)?.contains("web is up to date"));
 
+        let first = deploy_of(&sites[0])?;
         std::fs::remove_file(project.join(format!("src{OLD}")))?;
         std::fs::remove_dir_all(project.join("src/docs"))?;
         write(&project, &format!("/src{NEW}"), "new")?;
@@ -148,11 +168,13 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
         for site in &sites {
             ensure!(get(site, NEW)?.text() == "new" && get(site, OLD)?.text() == "old");
             send(site, 404, "GET /docs/index.html", &[])?;
+            ensure!(deploy_of(site)? != first);
         }
         cluster
             .hostctl()
             .ok(["plugin", "rollback", "web", "--pages"])?;
         wait_for_page(&sites, "first")?;
+        ensure!(deploy_of(&sites[2])? == first);
 
         cluster.node(1)?.kill()?;
         cluster.node(2)?.kill()?;
@@ -255,19 +277,13 @@ fn files_are_served(site: &str, script: &str) -> Result<()> {
 fn a_site_has_only_its_plugin_and_serves_no_admin() {
     story_with(&["ticket"], 0, |cluster| {
         let (site, node) = (&start(cluster, 1)?[0], &cluster.address(1)?);
-        ensure!(
-            send(site, 403, "GET /", &[])?
-                .text()
-                .contains("neither a password nor access rules")
-        );
+        let refused = send(site, 403, "GET /", &[])?;
+        only_the_log_has(cluster, &refused, "neither a password nor access rules")?;
         let open = project(cluster.directory(), "")?;
         write(&open, "/src/index.html", "page")?;
         ensure!(deploy(cluster, &open)?.contains("refuses everybody"));
-        ensure!(
-            send(site, 403, "GET /api/files/a", &[])?
-                .text()
-                .contains("needs access rules")
-        );
+        let refused = send(site, 403, "GET /api/files/a", &[])?;
+        only_the_log_has(cluster, &refused, "needs access rules")?;
 
         deploy(cluster, &project(cluster.directory(), RULES)?)?;
         let html = [("Content-Type", "text/html")];
@@ -324,12 +340,8 @@ fn a_site_has_only_its_plugin_and_serves_no_admin() {
         cluster
             .hostctl()
             .ok(["policy", "allow", "default", "admin"])?;
-        ensure!(
-            send(site, 403, "GET /api/files/a", &[])?
-                .text()
-                .contains("serves no admins")
-        );
-        Ok(())
+        let refused = send(site, 403, "GET /api/files/a", &[])?;
+        only_the_log_has(cluster, &refused, "serves no admins")
     });
 }
 
@@ -427,6 +439,30 @@ fn a_cookie_lasts_as_long_as_its_login_and_an_invalid_one_is_audited() {
     });
 }
 
+/// Sends `hello` and one request, and returns all that the node answers.
+fn over_socket(site: &str, request: &str) -> Result<String> {
+    use std::io::{Read as _, Write as _};
+    let handshake = format!(
+        "GET /v1/socket HTTP/1.1\r\nHost: {site}\r\nOrigin: http://{site}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
+         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+    );
+    let message = format!(
+        "{:125}",
+        format!(r#"[{{"id":1,"op":"hello"}},{{"id":2,{request}}}]"#)
+    );
+    // A text frame with a mask of zeros, and an empty one, after which the node closes the connection.
+    let frames = [
+        &[0x81, 0x80 | 0x7d, 0, 0, 0, 0],
+        message.as_bytes(),
+        &[0x81, 0x80, 0, 0, 0, 0],
+    ]
+    .concat();
+    let (mut socket, mut answers) = (crate::support::http::dial(site)?, Vec::new());
+    socket.write_all(&[handshake.as_bytes(), &frames].concat())?;
+    socket.read_to_end(&mut answers)?;
+    Ok(String::from_utf8_lossy(&answers).into_owned())
+}
+
 fn only_the_plugin_is_on_the_socket(site: &str) -> Result<()> {
     use std::io::{Read as _, Write as _};
     let mut redis = crate::support::http::dial(site)?;
@@ -435,10 +471,6 @@ fn only_the_plugin_is_on_the_socket(site: &str) -> Result<()> {
     redis.read_to_string(&mut refusal)?;
     ensure!(refusal.contains("serves only a site"), "{refusal}");
 
-    let handshake = format!(
-        "GET /v1/socket HTTP/1.1\r\nHost: {site}\r\nOrigin: http://{site}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
-         Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
-    );
     for (request, expected) in [
         (
             r#""op":"call","command":"web.say","args":["a"]"#,
@@ -462,21 +494,7 @@ fn only_the_plugin_is_on_the_socket(site: &str) -> Result<()> {
             "serves only the plugin",
         ),
     ] {
-        let message = format!(
-            "{:125}",
-            format!(r#"[{{"id":1,"op":"hello"}},{{"id":2,{request}}}]"#)
-        );
-        // A text frame with a mask of zeros, and an empty one, after which the node closes the connection.
-        let frames = [
-            &[0x81, 0x80 | 0x7d, 0, 0, 0, 0],
-            message.as_bytes(),
-            &[0x81, 0x80, 0, 0, 0, 0],
-        ]
-        .concat();
-        let (mut socket, mut answers) = (crate::support::http::dial(site)?, Vec::new());
-        socket.write_all(&[handshake.as_bytes(), &frames].concat())?;
-        socket.read_to_end(&mut answers)?;
-        let answers = String::from_utf8_lossy(&answers);
+        let answers = over_socket(site, request)?;
         ensure!(
             answers.contains(expected) && answers.contains(r#""members":[]"#),
             "{request}: {answers}"
@@ -519,16 +537,22 @@ fn a_site_tells_visitors_what_is_missing_and_a_deploy_what_nodes_need() {
         let closed = self::project(cluster.directory(), "rules = ['default call web.say']")?;
         ensure!(!deploy(cluster, &closed)?.contains("--site-listen"));
         let refused = send(site, 401, "GET /api/count", &[("Cookie", "a=b")])?;
-        ensure!(
-            refused.json()?["code"] == "unauthenticated"
-                && refused.text().contains("`default call web.count`")
-        );
+        ensure!(refused.json()?["code"] == "unauthenticated");
+        only_the_log_has(cluster, &refused, "`default call web.count`")?;
         ensure!(
             refused
                 .header("www-authenticate")
                 .is_some_and(|it| it.starts_with("Bearer"))
         );
-        send(node, 403, "GET /app/web/count", &[]).map(drop)
+        for line in ["GET /v1/call/web/count", "GET /v1/live/web/count"] {
+            let refused = send(site, 403, line, &[])?.json()?;
+            ensure!(refused["message"] == NOT_ALLOWED, "{refused}");
+        }
+        let answers = over_socket(site, r#""op":"read","command":"count""#)?;
+        ensure!(answers.contains(NOT_ALLOWED), "{answers}");
+        let at_node = send(node, 403, "GET /app/web/count", &[])?;
+        ensure!(at_node.text().contains("hostctl policy allow"));
+        Ok(())
     });
 }
 

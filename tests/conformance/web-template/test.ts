@@ -123,6 +123,17 @@ await phone.locator("article", { hasText: "A typo" }).getByRole("button", { name
 await visitor.getByText("A typo").waitFor({ state: "detached" });
 assert.equal(await visitor.getByRole("button").count(), 0);
 
+step("Deploying other pages");
+const index = join(project, "web/index.html");
+writeFileSync(index, readFileSync(index, "utf8").replace("<title>", "<title>New "));
+await hostctl("deploy", project, "--yes");
+for (const page of [laptop, phone, visitor]) {
+  await sees(page, "There is a new version.");
+  await Promise.all([page.waitForEvent("load"), page.getByRole("button", { name: "Reload" }).click()]);
+  await sees(page, "Hello, <b>world</b>");
+  assert.deepEqual([await page.title(), await page.getByText("There is a new version.").count()], ["New my-blog", 0]);
+}
+
 step("Killing the leader, which serves two of the three pages");
 assert.ok(nodes.get(leader.address)?.kill("SIGKILL"));
 backend = follower;

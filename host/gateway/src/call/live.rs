@@ -15,6 +15,7 @@ use super::Client;
 use super::named::with_field;
 use crate::admission::{ConnectionPermit, MemoryPermit};
 use crate::answer::overloaded;
+use crate::audience::Audience;
 use crate::refused::Refused;
 use crate::{Live, LiveReply, Service, Subscriptions};
 
@@ -49,6 +50,11 @@ impl From<Call> for Query {
 }
 
 impl<S: Service> Client<'_, S> {
+    /// Who reads its errors.
+    pub(crate) fn audience(&self) -> Audience {
+        self.shared.sites.audience(self.site.is_some())
+    }
+
     /// A query with the arguments in `named`, which gets typed replies.
     pub(crate) async fn typed_query(
         &self,
@@ -67,6 +73,7 @@ pub(crate) struct Queries {
     live: Live,
     permit: Arc<ConnectionPermit>,
     open: BTreeMap<u64, Open>,
+    audience: Audience,
 }
 
 struct Open {
@@ -85,6 +92,7 @@ pub(crate) struct Change {
     pub(crate) id: u64,
     pub(crate) reply: Result<Arc<LiveReply>, CallError>,
     typed: Option<Arc<Typed>>,
+    audience: Audience,
 }
 
 impl Change {
@@ -93,13 +101,14 @@ impl Change {
         let reply = self.reply.as_ref().map_err(|error| {
             let typed = self.typed.as_ref();
             let command = typed.and_then(|typed| typed.schema.command(&typed.command));
-            with_field(error.clone().into(), command)
+            let refused = with_field(error.clone().into(), command);
+            self.audience.adapt(refused)
         })?;
         let name = match reply.outcome {
             Ok(_) => "reply",
             Err(_) => "rejected",
         };
-        Ok((name, reply.json(self.typed.is_some())))
+        Ok((name, reply.json(self.typed.is_some(), self.audience)))
     }
 }
 
@@ -116,6 +125,7 @@ impl Queries {
             live: client.shared.service.live(client.caller)?,
             permit: Arc::clone(client.permit),
             open: BTreeMap::new(),
+            audience: client.audience(),
         })
     }
 
@@ -181,7 +191,12 @@ impl Queries {
             if reply.is_err() {
                 self.open.remove(&id);
             }
-            Some(Change { id, reply, typed })
+            Some(Change {
+                id,
+                reply,
+                typed,
+                audience: self.audience,
+            })
         });
         Poll::Ready(Ok(Update {
             revision: update.revision,

@@ -161,6 +161,7 @@ impl<S: Service> Exchange<'_, S> {
         let method = &self.parts.method;
         match schema.map(|schema| (schema, schema.find_route(method.as_str(), self.path))) {
             Some((schema, Ok(matched))) => self.call(schema, &matched).await.or_else(|refused| {
+                let refused = self.client.audience().adapt(refused);
                 let answer = rejection::declared(schema, &matched, refused)?;
                 response::of(answer, &self.parts, &self.client.caller)
             }),

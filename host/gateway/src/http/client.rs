@@ -8,6 +8,7 @@ use hostd_protocol::{Call, PluginDescription, Reply, Request, Response};
 use super::body;
 use super::request::{Connection, RequestContext, RequestMemory};
 use crate::admission::ConnectionPermit;
+use crate::audience::Audience;
 use crate::call::named::{self, Typed};
 use crate::call::{Client, IfBlocking};
 use crate::context::Shared;
@@ -40,6 +41,11 @@ impl<S> TryFrom<RequestContext<S>> for HttpClient<S> {
 }
 
 impl<S: Service> HttpClient<S> {
+    /// Who reads its errors.
+    pub(super) fn audience(&self) -> Audience {
+        self.shared.sites.audience(self.site.is_some())
+    }
+
     /// Reads the whole body.
     pub(super) async fn body(&self, request: axum::extract::Request) -> Result<Bytes, Refused> {
         body::read(request.into_body(), &self.shared.limits, &self.memory).await

@@ -52,11 +52,12 @@ pub(super) async fn subscribe<S: Service>(
             break first;
         }
     };
-    let rest = unfold(Some(events), async |events| {
+    let audience = client.audience();
+    let rest = unfold(Some(events), move |events| async move {
         let mut events = events?;
         Some(match events.next().await {
             Ok(event) => (event.unwrap_or_else(|| ALIVE.to_owned()), Some(events)),
-            Err(refused) => (error_event(refused, ""), None),
+            Err(refused) => (error_event(audience.adapt(refused), ""), None),
         })
     });
     Ok(endless(iter([first]).chain(rest)))

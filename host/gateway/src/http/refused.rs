@@ -7,6 +7,7 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use serde_json::Value;
 
+use crate::audience::Audience;
 use crate::refused::Refused;
 
 /// Seconds after which a retry makes sense: longer than most elections.
@@ -37,7 +38,21 @@ impl IntoResponse for Refused {
                 response.headers_mut().append(WWW_AUTHENTICATE, challenge);
             }
         }
+        response.extensions_mut().insert(self);
         response
+    }
+}
+
+/// Gives an error answer the message for its readers.
+pub(super) fn adapt(response: &mut Response, audience: Audience) {
+    if audience == Audience::Visitors
+        && let Some(refused) = response.extensions_mut().remove::<Refused>()
+    {
+        let body = audience.adapt(refused).to_json();
+        *response.body_mut() = body.to_string().into();
+        if let Some(Temporary(error)) = response.extensions_mut().get_mut() {
+            *error = body;
+        }
     }
 }
 

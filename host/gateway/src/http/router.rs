@@ -24,7 +24,7 @@ use super::cors::Cors;
 use super::events::EventSource;
 use super::identity::{self, SOCKET};
 use super::preconditions::Preconditions;
-use super::refused::other_method;
+use super::refused::{adapt, other_method};
 use super::request::{Connection, RequestContext};
 use super::route::{Handler, handler};
 use super::sandbox::{APP, confine};
@@ -118,6 +118,7 @@ impl<S: Service> Router<S> {
             let source = EventSource::of(&request);
             let is_of_plugin = request.uri().path().starts_with(APP);
             let is_head = request.method() == Method::HEAD;
+            let audience = self.shared.sites.audience(is_site);
             let hsts = site::hsts(&connection.peer, &request);
 
             let mut response = match Admission::of(&self.shared.limits, &connection, &request) {
@@ -137,6 +138,7 @@ impl<S: Service> Router<S> {
                         serving.as_mut().poll(task)
                     })
                     .await;
+                    adapt(&mut response, audience);
                     response
                         .headers_mut()
                         .entry(CACHE_CONTROL)
@@ -150,7 +152,7 @@ impl<S: Service> Router<S> {
                         admission.count(response)
                     }
                 }
-                Err(refused) => refused.into_response(),
+                Err(refused) => audience.adapt(refused).into_response(),
             };
 
             response

@@ -20,6 +20,7 @@ use super::events::{
     ALIVE, EventSource, Interruptions, LAST_EVENT_ID, endless, error_event, id_line,
 };
 use crate::admission::{ConnectionPermit, MemoryPermit, WatchPermit};
+use crate::audience::Audience;
 use crate::call::named::schema_of;
 use crate::context::Shared;
 use crate::refused::Refused;
@@ -37,6 +38,7 @@ pub(super) async fn watch<S: Service>(
         _ => watch.clone().starting(Start::Now),
     });
     watch.start = resumed(&request)?.unwrap_or(watch.start);
+    let audience = client.audience();
     let (shared, caller, permit) = (client.shared, client.caller, client.memory.connection());
     let counted = permit.watch(0).ok_or_else(Refused::overloaded)?;
     let mut present = watch.start == Start::Present;
@@ -54,6 +56,7 @@ pub(super) async fn watch<S: Service>(
         interruptions: Interruptions::new(&shared, &caller, stopping),
         shared,
         caller,
+        audience,
         anew,
         permit,
         present,
@@ -73,6 +76,7 @@ struct Events<S: Service> {
     interruptions: Interruptions,
     shared: Arc<Shared<S>>,
     caller: Caller,
+    audience: Audience,
     /// The watch with which an `EventSource` continues after `compacted`.
     anew: Option<Watch>,
     permit: Arc<ConnectionPermit>,
@@ -114,6 +118,7 @@ impl<S: Service> Events<S> {
         self.telling = self.permit.take_soon(bytes).await;
         self.over = item.is_err();
         let schema = |plugin: &str| schema_of(&self.shared.service, plugin);
+        let item = item.map_err(|error| self.audience.adapt(error.into()));
         Some(event(item, self.present, schema))
     }
 }
@@ -145,7 +150,7 @@ fn resumed(request: &Request) -> Result<Option<Start>, Refused> {
 
 /// An item as an event, or as a comment where nothing happened. `schema` finds a plugin's schema.
 fn event(
-    item: Result<WatchItem, CallError>,
+    item: Result<WatchItem, Refused>,
     present: bool,
     schema: impl Fn(&str) -> Option<Arc<Schema>>,
 ) -> String {
@@ -215,6 +220,9 @@ mod tests {
         let next = id.unwrap().parse::<Revision>().unwrap().next();
         assert_eq!(next, Revision::start_of(8));
         let error = Failure::new(FailureCode::Compacted(revision), "gone");
-        assert!(event(Err(error.into()), false, |_| None).contains("\"code\":\"compacted\""));
+        assert!(
+            event(Err(CallError::from(error).into()), false, |_| None)
+                .contains("\"code\":\"compacted\"")
+        );
     }
 }

@@ -12,6 +12,7 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
 use super::request::{CallRequest, Request};
+use crate::audience::Audience;
 use crate::call::named::Typed;
 use crate::call::{Client, IfBlocking};
 use crate::expiry;
@@ -83,6 +84,19 @@ impl Answer {
         let result = json!({ EXPIRES: milliseconds(left) });
         let body = Body::Result { result };
         Self { id, body }
+    }
+
+    /// The error that these readers get in place of this answer, if any.
+    pub(super) fn adapted(&self, audience: Audience) -> Option<Self> {
+        let Body::Error { error } = &self.body else {
+            return None;
+        };
+        let (code, message) = (error["code"].as_str()?, error["message"].as_str()?);
+        let plain = audience.replacement(code, error.get("plugin_code").is_some(), message)?;
+        let mut error = error.clone();
+        error["message"] = plain.into();
+        let body = Body::Error { error };
+        Some(Self { id: self.id, body })
     }
 
     /// Whether it is an error that another node might not give.
@@ -164,12 +178,16 @@ async fn members<S: Service>(client: &Client<'_, S>) -> Result<Value, Refused> {
     let listed = members
         .iter()
         .map(|member| json!({ "id": member.id, "address": member.address, "voter": member.voter }));
-    Ok(json!({
+    let mut view = json!({
         "node": service.node(),
         "cluster": cluster,
         "leader": leader.map(|leader| leader.id),
         "members": listed.collect::<Value>(),
-    }))
+    });
+    if let Some(deploy) = client.site.and_then(|plugin| service.site_deploy(plugin)) {
+        view["deploy"] = deploy.into();
+    }
+    Ok(view)
 }
 
 fn milliseconds(time: Duration) -> Value {

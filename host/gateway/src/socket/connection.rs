@@ -293,6 +293,7 @@ impl<'a, 'w, S: Service> Connection<'a, 'w, S> {
     }
 
     fn revoke(&mut self, revoked: Refused) {
+        let revoked = self.client.audience().adapt(revoked);
         self.close(Close::new(CloseCode::Policy, &revoked.message));
         self.revoked = Some(revoked);
     }

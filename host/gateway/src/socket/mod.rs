@@ -45,7 +45,8 @@ pub(crate) async fn serve<S: Service>(
 ) {
     let (from, mut stop) = (login.from, shared.stop.clone());
     permit.mark_idle();
-    let mut wire = Wire::new(stream, begun, &shared.limits, permit);
+    let audience = shared.sites.audience(login.site.is_some());
+    let mut wire = Wire::new(stream, begun, &shared.limits, permit, audience);
     let hello = tokio::select! {
         biased;
         _ = stop.wait_for(|stop| *stop) => Err(shutting_down().into()),

@@ -11,11 +11,13 @@ use serde::Serialize;
 use tokio::io::ReadBuf;
 use tokio::time::Instant;
 
+use super::answer::Answer;
 use super::frames::{Close, CloseCode, Decoder, Received, encode_ping, encode_pong, encode_text};
 use super::message::Message;
 use crate::Caller;
 use crate::Limits;
 use crate::admission::{BUSY, Backlog, ConnectionPermit, FREE_BYTES, MemoryPermit, counted};
+use crate::audience::Audience;
 use crate::login::permit_of;
 use crate::output::{Output, linger};
 use crate::refused::Refused;
@@ -59,6 +61,7 @@ impl From<Close> for Ended {
 /// A connection's stream.
 pub(super) struct Wire<'a> {
     limits: &'a Limits,
+    audience: Audience,
     permit: Arc<ConnectionPermit>,
     stream: Box<dyn Io>,
     decoder: Decoder,
@@ -86,11 +89,13 @@ impl<'a> Wire<'a> {
         begun: &[u8],
         limits: &'a Limits,
         permit: &Arc<ConnectionPermit>,
+        audience: Audience,
     ) -> Self {
         let mut decoder = Decoder::default();
         decoder.push(begun);
         Self {
             limits,
+            audience,
             permit: Arc::clone(permit),
             stream,
             decoder,
@@ -207,8 +212,9 @@ impl<'a> Wire<'a> {
     }
 
     /// Queues an answer.
-    pub(super) fn push(&mut self, answer: &impl Serialize) {
-        self.push_together([answer]);
+    pub(super) fn push(&mut self, answer: &Answer) {
+        let adapted = answer.adapted(self.audience);
+        self.push_together([adapted.as_ref().unwrap_or(answer)]);
     }
 
     /// Queues answers in one message.
@@ -233,7 +239,7 @@ impl<'a> Wire<'a> {
     }
 
     /// Queues an answer, unless it is large and there is no memory for it.
-    pub(super) fn try_push(&mut self, answer: &impl Serialize) -> bool {
+    pub(super) fn try_push(&mut self, answer: &Answer) -> bool {
         if self.batch.len() >= BATCH_BYTES {
             self.end_message();
         }

@@ -187,6 +187,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     config.web.site_listen =
         site_address(options.site_listen.as_deref(), options.listen, has_site)?;
     config.web.sites.trusts_local_pages = true;
+    config.web.sites.shows_advice = true;
     config.access.jwt_providers = jwt::providers(options.jwt_provider)?;
     config.access.check_providers(config.tls.require)?;
     if options.fresh {

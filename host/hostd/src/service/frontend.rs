@@ -176,6 +176,10 @@ impl Catalogue for Service {
         Self::site(self, plugin)
     }
 
+    fn site_deploy(&self, plugin: &str) -> Option<String> {
+        Self::site_deploy(self, plugin)
+    }
+
     fn site_piece(&self, digest: &Digest) -> Option<Arc<[u8]>> {
         Self::site_piece(self, digest)
     }

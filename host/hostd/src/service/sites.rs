@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hostd_machine::{Fault, View};
 use hostd_protocol::site::{Digest, Site, SiteChange, UPLOAD_BYTES_MAX};
-use hostd_protocol::{CallError, Command, FailureCode, Response};
+use hostd_protocol::{CallError, Command, FailureCode, Response, hex};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +50,13 @@ impl Service {
             None => cache.remove(plugin),
         };
         Ok(site)
+    }
+
+    pub(super) fn site_deploy(&self, plugin: &str) -> Option<String> {
+        let view = self.views.latest();
+        let component = view.catalogue().plugin(plugin)?.digest();
+        let sites = view.sites().digests(plugin).map_err(fault).ok()?;
+        Some(hex(&[&component[..8], &sites.first()?[..8]].concat()))
     }
 
     pub(super) fn site_piece(&self, digest: &Digest) -> Option<Arc<[u8]>> {

@@ -1,4 +1,4 @@
-import { useClientStatus, useLive } from "@hostd/client/react";
+import { useClientStatus, useIsOutdated, useLive } from "@hostd/client/react";
 import { StrictMode, useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 import { Account, Forgot, LogIn, LogOut, Reset, SignUp } from "./accounts";
@@ -9,6 +9,7 @@ function App() {
   const { client, api } = useConnection();
   const { value: me, status, error } = useLive(api.live.me());
   const isOffline = useClientStatus(client) === "reconnecting";
+  const isOutdated = useIsOutdated(client);
   // The URL's fragment names the page.
   const [{ page, notice }, show] = useState({ page: location.hash, notice: "" });
 
@@ -50,6 +51,11 @@ function App() {
         {!me && status !== "loading" && <a href="#sign-up">Sign up</a>}
       </nav>
       <main>
+        {isOutdated && (
+          <p role="status">
+            There is a new version. <button onClick={() => location.reload()}>Reload</button>
+          </p>
+        )}
         <p role="status">{isOffline ? "Reconnecting…" : notice}</p>
         {content()}
       </main>
