@@ -244,6 +244,7 @@ impl Once<'_> {
             let earlier = running.migrates.iter().find(|&&version| {
                 let mut all = running.schema.conversions.iter();
                 version < present
+                    && present < self.next.version
                     && conversion.converts(version)
                     && all.any(|it| {
                         it.converts(version) && self.may_be_same(running.schema, it, conversion)

@@ -401,6 +401,7 @@ impl Builder<'_> {
         let ([before, after], [(mut stage, input), (mut back, _)]) = (sides, stages);
         let has = |fields: &[Field], name: &str| fields.iter().any(|it| it.name == name);
         let source = |name: &String| stage.old_names.get(name).unwrap_or(name).clone();
+        back.after.clone_from(&flow.fields);
         for field in after.iter().filter(|it| !has(&before, &source(&it.name))) {
             if flow.seen.insert(field.name.clone()) && !has(&flow.fields, &field.name) {
                 flow.revive(schema, field);
@@ -522,7 +523,6 @@ impl Builder<'_> {
             // Without its look-ups `up` cannot run, so any change of a row counts as a loss.
             back.function = None;
         }
-        back.after = old;
         stage.back = (!is_up || back.function.is_some()).then(|| Box::new(back));
         flow.lanes
             .iter_mut()

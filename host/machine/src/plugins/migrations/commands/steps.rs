@@ -84,7 +84,12 @@ impl Converter<'_, '_> {
         pending: &Writes,
         sign: i64,
     ) -> Result<Vec<Pair>, Halt> {
-        let Some((key, value)) = self.rewrite(accounting, old, sign)? else {
+        // A chain fills in the defaults itself, and must see whether a stored row lacks one.
+        let input = match accounting.rewritten_table(&old.0) {
+            Some(_) => self.rewrite(accounting, old, sign)?,
+            None => Some(old.clone()),
+        };
+        let Some((key, value)) = input else {
             return Ok(Vec::new());
         };
         let mut lent = Lent {

@@ -197,11 +197,9 @@ fn history(seed: u64, cluster_version: u32) -> Result<[usize; 2], String> {
             }
             main.push(commit);
         }
-        // The team goes on from what production runs.
-        let (books, applied) = &sites[0];
-        if books.running.number != main.last().unwrap().version.number
-            && *applied != main.last().unwrap().factors
-        {
+        // The team goes on only from a commit that has production's schema version. Otherwise two conversions of one table
+        // could get one number, which nothing can tell apart.
+        if sites[0].0.info().state_version != main.last().unwrap().version.raised + 1 {
             break;
         }
     }
