@@ -171,6 +171,9 @@ func (c *conversion) hasSequence(key []byte) bool {
 }
 
 func migrateKey(from uint32, old Pair) ([]Pair, error) {
+	if from == functionCall {
+		return runStepFunction(old)
+	}
 	var all []Pair
 	isConverted := false
 	for _, c := range declared.conversions {

@@ -48,6 +48,8 @@ type declarations struct {
 	conversions []*conversion
 	migrateKeys func(from uint32, pair Pair) ([]Pair, error)
 	migrate     func(ctx *Context, from uint32, cursor []byte) ([]byte, error)
+	// stepFunctions has the functions of named steps, in the order of the schema.
+	stepFunctions []stepFunction
 	// drops has the declared losses of migrateKeys or migrate.
 	drops []string
 	// requireTriggers is set by a route or a schedule. Without one, the linker drops the import that it calls.

@@ -40,7 +40,8 @@ func schema() string {
 		"invariants", codec.If(len(declared.invariants) > 0, codec.Array(declared.invariants, (*invariant).schema)),
 		"ownership", codec.If(len(declared.ownership) > 0, codec.Array(declared.ownership, (*ownershipCheck).schema)),
 		"converts_only_listed", codec.If(convertsOnlyListed(), "true"),
-		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions, "types", types.Named())
+		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions,
+		"migration_functions", stepFunctionsSchema(types), "types", types.Named())
 }
 
 func limitsSchema() string {

@@ -178,6 +178,7 @@ mod invariants;
 pub mod log;
 mod logins;
 mod memory;
+mod migration;
 pub mod outbox;
 mod own;
 mod ownership;
@@ -216,6 +217,7 @@ pub use hostd_sdk_macros::{
     migrate_key, plugin, read, response, step, wake, write,
 };
 pub use memory::CommandMemory;
+pub use migration::Migration;
 pub use own::OwnCommand;
 pub use ownership::Change;
 pub use passwords::{

@@ -9,6 +9,7 @@ use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::invariants::{self, InvariantInfo};
+use crate::migration::{self, FUNCTION_CALL};
 use crate::outbox::Ended;
 use crate::ownership::{self, OwnershipInfo};
 use crate::redis::RedisInfo;
@@ -49,6 +50,8 @@ pub trait Plugin {
     const OWNERSHIP: &'static [&'static [OwnershipInfo]] = &[];
     /// Whether [`Self::migrate_key`] changes only the tables and jobs that the schema's conversions name.
     const CONVERTS_ONLY_LISTED: bool = false;
+    /// The named steps that have code.
+    const MIGRATIONS: &'static [migration::Step] = &[];
 
     /// Whether it does without the reset of its memory after each call.
     const KEEPS_MEMORY: bool = false;
@@ -134,15 +137,7 @@ impl<P: Plugin> Guest for P {
             core::hint::black_box::<fn(&str) -> Vec<u8>>(settings::get);
             import_typed();
         }
-        crate::schema::document(
-            &P::INFO,
-            P::SETTINGS,
-            P::INVARIANTS,
-            P::OWNERSHIP,
-            P::CONVERTS_ONLY_LISTED,
-            P::ERRORS,
-            &mut types,
-        )
+        crate::schema::document::<P>(&mut types)
     }
 
     fn watched() -> Vec<WatchedPart> {
@@ -236,6 +231,9 @@ impl<P: Plugin> Guest for P {
 
     fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Result<Vec<Pair>> {
         start::<P>();
+        if const { !P::MIGRATIONS.is_empty() } && from_version == FUNCTION_CALL {
+            return migration::run(P::MIGRATIONS, &key, value);
+        }
         P::migrate_key(from_version, key, value)
     }
 }

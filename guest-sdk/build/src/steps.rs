@@ -12,7 +12,7 @@ use wasm_encoder::{
     ComponentImportSection, ComponentSection as _, ComponentTypeRef, ComponentTypeSection,
     CustomSection, InstanceType,
 };
-use wasmparser::{Parser, ValidPayload, Validator, WasmFeatures};
+use wasmparser::{Parser, Payload, ValidPayload, Validator, WasmFeatures};
 
 use crate::{Inputs, Language};
 
@@ -236,6 +236,20 @@ pub(crate) fn append(steps: &[StepFiles], component: &mut Vec<u8>) -> Result<()>
     Ok(())
 }
 
+/// A component that the build has made, as it was before it got its steps.
+pub fn without(component: &[u8]) -> &[u8] {
+    let mut end = 0;
+    for payload in Parser::new(0).parse_all(component).map_while(Result::ok) {
+        match &payload {
+            Payload::CustomSection(section) if section.name() == SECTION => {
+                return &component[..end];
+            }
+            _ => end = payload.as_section().map_or(end, |it| it.1.end),
+        }
+    }
+    component
+}
+
 /// The number of types at the top level of a component. Aliases, imports and exports also add some.
 fn count_types(component: &[u8]) -> Result<u32> {
     let mut validator = Validator::new_with_features(WasmFeatures::all());
@@ -341,5 +355,6 @@ mod tests {
         append(&read_files(&[("*.json", "{}")]).unwrap(), &mut component).unwrap();
         let types = Validator::new().validate_all(&component).unwrap();
         assert_eq!(types.as_ref().component_instance_count(), 1);
+        assert_eq!(without(&component), plain);
     }
 }

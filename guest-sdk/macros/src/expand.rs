@@ -8,6 +8,7 @@ use crate::conversion;
 use crate::help;
 use crate::invariant;
 use crate::methods::{Command, Handler, Methods};
+use crate::migration;
 use crate::parameter::Parameter;
 use crate::plugin::Arguments;
 use crate::response;
@@ -67,6 +68,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
         .migrate
         .as_ref()
         .map(|handler| migrate(owner, handler));
+    let (step_modules, migrations) = migration::steps();
 
     Ok(quote! {
         #block
@@ -78,6 +80,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
             use ::hostd_sdk::__private::*;
 
             #table
+            #step_modules
 
             impl Plugin for #owner {
                 const INFO: PluginInfo = PluginInfo {
@@ -120,6 +123,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
 
                 #(fn init() { #init() })*
                 #settings
+                #migrations
                 #wake
                 #step
                 #respond

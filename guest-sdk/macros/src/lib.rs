@@ -12,6 +12,7 @@ mod from_reply;
 mod help;
 mod invariant;
 mod methods;
+mod migration;
 mod ownership;
 mod parameter;
 mod plugin;

@@ -6,7 +6,9 @@ use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
 use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
 use crate::invariants::InvariantInfo;
+use crate::migration;
 use crate::ownership::OwnershipInfo;
+use crate::plugin::Plugin;
 use crate::state::ConversionSubject;
 use crate::table::TableInfo;
 
@@ -16,15 +18,9 @@ use crate::table::TableInfo;
     reason = "the plugin is a constant of the caller, so the code for parts that it does not have is dropped"
 )]
 #[inline(always)]
-pub(crate) fn document(
-    plugin: &PluginInfo,
-    settings: &[SettingInfo],
-    invariants: &[&[InvariantInfo]],
-    ownership: &[&[OwnershipInfo]],
-    converts_only_listed: bool,
-    errors: Errors,
-    types: &mut Types,
-) -> String {
+pub(crate) fn document<P: Plugin>(types: &mut Types) -> String {
+    let (plugin, errors) = (&P::INFO, P::ERRORS);
+    let (settings, invariants, ownership) = (P::SETTINGS, P::INVARIANTS, P::OWNERSHIP);
     let mut json = Json::default();
     let data = &plugin.data;
     json.raw("{").key("commands").raw("[");
@@ -77,7 +73,7 @@ pub(crate) fn document(
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
     }
-    if converts_only_listed {
+    if P::CONVERTS_ONLY_LISTED {
         json.key("converts_only_listed").raw("true");
     }
     if plugin.watched.iter().any(|part| part.pieces.is_some()) {
@@ -97,6 +93,10 @@ pub(crate) fn document(
             json.key(name).ty(ty);
         }
         json.append("}");
+    }
+    // These come last, so that their types take no names from the plugin's own.
+    if const { !P::MIGRATIONS.is_empty() } {
+        migration_functions(&mut json, types, P::MIGRATIONS);
     }
     json.key("types").raw("{");
     for named in &types.named {
@@ -209,6 +209,18 @@ fn list_invariants(json: &mut Json, groups: &[&[InvariantInfo]]) {
             json.key("table").text(table);
         }
         json.append("}");
+    }
+    json.append("]");
+}
+
+fn migration_functions(json: &mut Json, types: &mut Types, steps: &[migration::Step]) {
+    json.key("migration_functions").raw("[");
+    for function in migration::functions(steps) {
+        json.raw("{").key("step").text(function.step);
+        json.key("table").text(function.table);
+        json.key("direction").text(function.direction);
+        json.key("input").ty(&(function.input)(types));
+        json.key("output").ty(&(function.output)(types)).append("}");
     }
     json.append("]");
 }

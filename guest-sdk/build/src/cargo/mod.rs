@@ -189,6 +189,13 @@ fn rustc(
         // `#[plugin]` lists the steps' files itself. It mentions this variable, so that cargo notices a new one.
         if !code.is_empty() {
             command.env("HOSTD_MIGRATIONS", code.join(","));
+            // It names them by absolute paths, which panic messages would put into the component.
+            let absolute = package.directory().join(steps::DIRECTORY);
+            let relative = absolute
+                .strip_prefix(&package.workspace)
+                .unwrap_or(&absolute);
+            let [from, to] = [&*absolute, relative].map(Path::display);
+            command.arg(format!("--remap-path-prefix={from}={to}"));
         }
         run(command, package, verbose)
     })
