@@ -275,6 +275,8 @@ pub(crate) fn add_inputs(inputs: &mut Inputs, project: &Path, language: Language
 
 #[cfg(test)]
 mod tests {
+    use wasm_encoder::{Component, NestedComponentSection, PrimitiveValType};
+
     use super::*;
 
     const CENTS: &str = "20270104093000_cents";
@@ -347,8 +349,14 @@ mod tests {
 
     #[test]
     fn only_a_component_with_steps_gets_the_import() {
-        let text = r#"(component (type u8) (import "a" (type (eq 0))) (component (type u8)))"#;
-        let plain = wat::parse_str(text).unwrap();
+        let (mut types, mut inner) = (ComponentTypeSection::new(), Component::new());
+        types.defined_type().primitive(PrimitiveValType::U8);
+        inner.section(&types).section(&types);
+        let mut outer = Component::new();
+        outer
+            .section(&types)
+            .section(&NestedComponentSection(&inner));
+        let plain = outer.finish();
         let mut component = plain.clone();
         append(&[], &mut component).unwrap();
         assert_eq!(component, plain);

@@ -5,7 +5,7 @@
 //! `model` turns the schema into what all languages need. Each language has one file that turns the model into source,
 //! with the identifiers of `names` and the literals and comments of `text`. Conversions of values are not generated:
 //! they are in the part `typed` of each client library. `in_plugin` has the same for calls from another plugin.
-//! `tables` declares the tables of a new plugin.
+//! `tables` declares the tables of a new plugin, and `steps` writes the code of a migration's step.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
@@ -17,6 +17,7 @@ mod model;
 mod names;
 mod python;
 mod rust;
+mod steps;
 mod tables;
 mod text;
 mod typescript;
@@ -26,6 +27,7 @@ use hostd_schema::Schema;
 use model::Model;
 use names::Case;
 pub use rust::KEYWORDS as RUST_KEYWORDS;
+pub use steps::StepSource;
 pub use tables::Declarations;
 
 /// The language of a client.

@@ -1,5 +1,5 @@
-//! The projects of plugin authors: [`new`] makes one, [`sdk`] keeps its copy of the SDK, and [`world`] explains where a
-//! component does not fit the host's interface.
+//! The projects of plugin authors: [`new`] makes one, [`sdk`] keeps its copy of the SDK, [`steps`] writes its migrations, and
+//! [`world`] explains where a component does not fit the host's interface.
 //!
 //! This crate must not know: the cluster, the machine, the command line, the terminal, exit codes.
 
@@ -8,6 +8,7 @@
 
 pub mod new;
 pub mod sdk;
+pub mod steps;
 pub mod world;
 
 use std::io;

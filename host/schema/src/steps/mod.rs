@@ -1,6 +1,7 @@
 //! Named steps of migrations.
 
 mod document;
+pub mod generate;
 mod recorded;
 
 pub use document::{
