@@ -1,9 +1,9 @@
 //! `hostctl`, the command line of hostd. Each command has its own file, which calls the client library and prints the answer
 //! as text or JSON.
 //!
-//! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `deploy`, `secrets`, `outbox`, `cluster`, `access` and
-//! `backup`. `cli` lists them, and all share `args`, `connect`, `files`, `output` and `exit`. All larger work is done by the crates
-//! in `tools/`.
+//! The commands are grouped by what the user does: `call`, `data`, `past`, `plugin`, `migration`, `deploy`, `secrets`, `outbox`, `cluster`,
+//! `access` and `backup`. `cli` lists them, and all share `args`, `connect`, `files`, `output` and `exit`. All larger work is done by
+//! the crates in `tools/`.
 //!
 //! Exit codes: 0 done; 2 wrong usage; otherwise see [`CallError::exit_code`](hostd_protocol::CallError::exit_code).
 
@@ -22,6 +22,7 @@ mod data;
 mod deploy;
 mod exit;
 mod files;
+mod migration;
 mod outbox;
 mod output;
 mod past;
@@ -77,6 +78,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Bench(arguments) => bench::run(&global, arguments),
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
+        Command::Migration(command) => migration::run(&global, command),
         Command::Deploy(arguments) => deploy::run(&global, &arguments),
         Command::Completion { shell } => completion(&global, shell),
         Command::InstallFiles(to) => {

@@ -17,7 +17,7 @@ use crate::exit::Exit;
 use crate::outbox::{self, endpoint};
 use crate::past::{history, log};
 use crate::secrets::{pull, store};
-use crate::{deploy, output, plugin};
+use crate::{deploy, migration, output, plugin};
 
 /// The command line of hostd: calls commands of plugins and manages the cluster.
 #[derive(Debug, Parser)]
@@ -103,6 +103,9 @@ kept against differences, and a difference table plugin key kind here there.")]
     /// Manage the cluster's plugins, and write new ones
     #[command(subcommand)]
     Plugin(plugin::Command),
+    /// Write the steps that change a plugin's tables
+    #[command(subcommand)]
+    Migration(migration::Command),
     /// Give the cluster the plugins, rules and endpoints that app.toml declares
     Deploy(deploy::Deploy),
     /// Print the log, and rebuild earlier states

@@ -23,7 +23,7 @@ pub(crate) mod package;
 mod profile;
 pub(crate) mod remove;
 pub(crate) mod report;
-mod schema;
+pub(crate) mod schema;
 mod sdk;
 mod settings;
 mod show;

@@ -10,7 +10,7 @@ use hostd_project::sdk::{self, VERSION};
 use tracing_subscriber::EnvFilter;
 
 use super::check::Report;
-use crate::args::Global;
+use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output;
 
@@ -60,6 +60,18 @@ pub(super) fn build(directory: &Path, options: Options) -> Result<Built, Exit> {
         file: Some(plugin.directory.join(plugin.name).with_extension("wasm")),
         component: plugin.component,
     })
+}
+
+/// Builds the plugin in a directory for its schema. Its steps are left out, since they need not fit its tables yet.
+pub(crate) fn schema(directory: &Path) -> Result<hostd_schema::Schema, Exit> {
+    let built = build(directory, Options::default())?;
+    let report = Report::of(hostd_plugin_build::steps::without(&built.component))?;
+    if let Err(exit) = report.verdict(directory) {
+        report.print(Format::Text, directory)?;
+        return Err(exit);
+    }
+    let schema = report.into_schema();
+    schema.ok_or_else(|| Exit::invalid("the plugin has no schema"))
 }
 
 /// A path relative to the current directory, if it is below it.

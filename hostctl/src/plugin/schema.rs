@@ -35,7 +35,7 @@ pub(super) fn run(global: &Global, schema: Schema) -> Result<(), Exit> {
 }
 
 /// The schema that a `NAME|FILE` stands for. Only a name needs a server.
-pub(super) fn load(global: &Global, plugin: &Path) -> Result<hostd_schema::Schema, Exit> {
+pub(crate) fn load(global: &Global, plugin: &Path) -> Result<hostd_schema::Schema, Exit> {
     match plugin.to_str().filter(|text| !text.contains(['/', '.'])) {
         Some(name) => run_here(connect::with(global, async |client| {
             Ok(schemas::fetch(client, name, Consistency::Linearizable).await?)

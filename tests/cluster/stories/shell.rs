@@ -215,6 +215,8 @@ const USES: &str = "
     plugin fuzz client --component ticket.wasm --seconds 1
     plugin check ticket.wasm
     plugin world wit
+    !migration new first --dir none
+    !migration squash none --dir votes
     deploy app --yes
     bench ticket --count 10
     plugin remove ticket

@@ -1,5 +1,7 @@
 //! Plugins in Go and TypeScript, from an empty directory outside of this checkout to a running cluster.
 
+#[path = "sdks/steps.rs"]
+mod steps;
 mod support;
 #[path = "sdks/sweep.rs"]
 mod sweep;

@@ -48,7 +48,7 @@ pub(super) const ROTATING: &[Check] = &[
         &steps::SDKS,
         "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros guest-sdk/src guest-sdk/typescript \
          host/schema/vectors.json tests/conformance/migration tests/conformance/mistakes tests/conformance/sweep \
-         tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
+         tests/conformance/steps tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
     ),
     check(
         &steps::DOC,

@@ -1,0 +1,26 @@
+//! `hostctl migration`: the named steps that change a plugin's tables.
+
+mod new;
+mod squash;
+
+use crate::args::Global;
+use crate::exit::Exit;
+
+#[derive(Debug, clap::Subcommand)]
+#[command(after_help = "\
+Examples:
+  hostctl migration new cents      write the step for what has changed in the plugin's tables
+  hostctl migration squash cents   replace the steps up to this one by one file")]
+pub(crate) enum Command {
+    /// Write the step that leads to the plugin's current tables
+    New(new::New),
+    /// Replace old steps by one that creates their tables
+    Squash(squash::Squash),
+}
+
+pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
+    match command {
+        Command::New(new) => new::run(global, &new),
+        Command::Squash(squash) => squash::run(global, &squash),
+    }
+}
