@@ -8,7 +8,7 @@ use hostd_project::steps::Steps;
 use hostd_protocol::text;
 use hostd_schema::Schema;
 use hostd_schema::steps::generate::{self, Draft, Question, Refusal, Request};
-use hostd_schema::steps::{Step, TableAction};
+use hostd_schema::steps::{self, Step, TableAction};
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
@@ -121,7 +121,7 @@ pub(super) fn run(global: &Global, arguments: &New) -> Result<(), Exit> {
     let (mut documents, mut lines) = (Vec::new(), Vec::new());
     for ((_, draft), files) in drafts.iter().zip(&written) {
         documents.push(
-            json!({"files": files, "effects": draft.effects, "rollback": way_back(&draft.step).0}),
+            json!({"files": files, "effects": draft.effects, "reversible": way_back(&draft.step).0}),
         );
         lines.extend(describe(draft, files));
     }
@@ -225,30 +225,44 @@ fn ask(Question { gone, candidates }: &Question, request: &mut Request) -> Resul
     Ok(())
 }
 
-/// Whether a rollback can take a step back: a word for programs, and a sentence.
-fn way_back(step: &Step) -> (&'static str, &'static str) {
-    if step.tables.iter().any(|it| it.action == TableAction::Erase) {
-        (
-            "impossible",
-            "No rollback can take it back, because it deletes rows.",
-        )
-    } else if step.tables.iter().any(|it| it.convert) {
-        (
-            "with_down",
-            "A rollback can take it back if you keep `down`.",
-        )
+/// Whether a rollback can take a step back, and what limits that.
+fn way_back(step: &Step) -> (bool, String) {
+    let mut sources = step.tables.iter().filter_map(|it| it.fill_from.as_ref());
+    let is_removed = |name: &&String| {
+        (step.tables.iter()).any(|it| it.table == **name && it.action == TableAction::Remove)
+    };
+    let reason = if step.tables.iter().any(|it| it.action == TableAction::Erase) {
+        Some("it deletes the rows of a table".into())
     } else {
-        (
-            "possible",
-            "A rollback can take it back, as long as the rows fit the old types.",
-        )
+        sources
+            .find(is_removed)
+            .map(|it| format!("a filled table takes the place of {it}"))
+    };
+    if let Some(reason) = reason {
+        return (
+            false,
+            format!("No rollback can take it back, because {reason}."),
+        );
     }
+    let condition = if step.tables.iter().any(|it| it.convert) {
+        " if you keep `down`"
+    } else {
+        ""
+    };
+    let limit = steps::Steps::limit_of_reverse(step).map(|it| format!(", but {it}"));
+    (
+        true,
+        format!(
+            "A rollback can take it back{condition}{}.",
+            limit.unwrap_or_default()
+        ),
+    )
 }
 
 fn describe(draft: &Draft, files: &[PathBuf]) -> Vec<String> {
     let mut lines = vec![format!("wrote {}", files[0].display())];
     lines.extend(draft.effects.iter().map(|it| format!("  {it}")));
-    lines.push(way_back(&draft.step).1.into());
+    lines.push(way_back(&draft.step).1);
     let finish = |file: &PathBuf| {
         format!(
             "Finish {}, and remove its line with {UNFINISHED}.",

@@ -232,9 +232,5 @@ pub(super) fn as_fields(variants: &[Variant]) -> Vec<Field> {
 }
 
 pub(super) fn join(path: &str, name: &str) -> String {
-    if path.is_empty() {
-        name.to_owned()
-    } else {
-        format!("{path}.{name}")
-    }
+    crate::paths::join(path, name.into()).into_owned()
 }

@@ -42,6 +42,9 @@ fn add(steps: &mut Vec<Step>, schema: &Schema, request: &Request) -> Result<Draf
     let mut step: Step = serde_json::from_str(&file_text(&drafted.step)).unwrap();
     assert_eq!(step, drafted.step);
     step.name = format!("{}_step", steps.len());
+    for change in &step.tables {
+        crate::steps::chain::check_renames(&step, change).unwrap();
+    }
     steps.push(step);
     Ok(drafted)
 }
