@@ -25,8 +25,8 @@ const SEED_BYTES_MAX: u64 = 16 << 20;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl migration new initial                       record all tables
-  hostctl migration new cents --from shop             the first step, if the code has already changed
+  hostctl migration new initial             record all tables
+  hostctl migration new cents --from shop   the first step, if the code has already changed
   hostctl migration new email --rename users.mail=email
   hostctl migration new city --convert orders --lookup customers.city
   hostctl migration new ledger --fill ledger=accounts
