@@ -12,7 +12,7 @@ use wasm_encoder::{
     ComponentImportSection, ComponentSection as _, ComponentTypeRef, ComponentTypeSection,
     CustomSection, InstanceType,
 };
-use wasmparser::{Parser, ValidPayload, Validator, WasmFeatures};
+use wasmparser::{Parser, Payload, ValidPayload, Validator, WasmFeatures};
 
 use crate::{Inputs, Language};
 
@@ -241,6 +241,20 @@ pub fn embed(steps: &[&serde_json::Value], component: &mut Vec<u8>) -> Result<()
     Ok(())
 }
 
+/// A component that the build has made, as it was before it got its steps.
+pub fn without(component: &[u8]) -> &[u8] {
+    let mut end = 0;
+    for payload in Parser::new(0).parse_all(component).map_while(Result::ok) {
+        match &payload {
+            Payload::CustomSection(section) if section.name() == SECTION => {
+                return &component[..end];
+            }
+            _ => end = payload.as_section().map_or(end, |it| it.1.end),
+        }
+    }
+    component
+}
+
 /// The number of types at the top level of a component. Aliases, imports and exports also add some.
 fn count_types(component: &[u8]) -> Result<u32> {
     let mut validator = Validator::new_with_features(WasmFeatures::all());
@@ -266,6 +280,8 @@ pub(crate) fn add_inputs(inputs: &mut Inputs, project: &Path, language: Language
 
 #[cfg(test)]
 mod tests {
+    use wasm_encoder::{Component, NestedComponentSection, PrimitiveValType};
+
     use super::*;
 
     const CENTS: &str = "20270104093000_cents";
@@ -338,13 +354,20 @@ mod tests {
 
     #[test]
     fn only_a_component_with_steps_gets_the_import() {
-        let text = r#"(component (type u8) (import "a" (type (eq 0))) (component (type u8)))"#;
-        let plain = wat::parse_str(text).unwrap();
+        let (mut types, mut inner) = (ComponentTypeSection::new(), Component::new());
+        types.defined_type().primitive(PrimitiveValType::U8);
+        inner.section(&types).section(&types);
+        let mut outer = Component::new();
+        outer
+            .section(&types)
+            .section(&NestedComponentSection(&inner));
+        let plain = outer.finish();
         let mut component = plain.clone();
         append(&[], &mut component).unwrap();
         assert_eq!(component, plain);
         append(&read_files(&[("*.json", "{}")]).unwrap(), &mut component).unwrap();
         let types = Validator::new().validate_all(&component).unwrap();
         assert_eq!(types.as_ref().component_instance_count(), 1);
+        assert_eq!(without(&component), plain);
     }
 }

@@ -4,6 +4,7 @@
 mod chain;
 mod conform;
 mod document;
+pub mod generate;
 mod recorded;
 mod run;
 #[cfg(test)]
