@@ -116,7 +116,7 @@ func MigrateJob[Old, K, S any](kind *Job[K, S], convert func(old Old) (S, error)
 
 // MigrateCounter converts a counter, as [MigrateTable] converts rows. The function is not called for a counter at 0.
 func MigrateCounter(counter Counter, convert func(old int64) (int64, error), from ...uint32) {
-	addConversion(conversion{from: from, prefix: counter.key(), convert: func(pair Pair) ([]Pair, error) {
+	addConversion(conversion{from: from, prefix: counter.key(), name: string(counter), convert: func(pair Pair) ([]Pair, error) {
 		if len(pair.Value) != 8 {
 			return nil, Reject("unreadable", "the counter '%s' has a value that is no number", counter)
 		}

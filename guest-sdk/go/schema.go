@@ -40,6 +40,7 @@ func schema() string {
 		"invariants", codec.If(len(declared.invariants) > 0, codec.Array(declared.invariants, (*invariant).schema)),
 		"ownership", codec.If(len(declared.ownership) > 0, codec.Array(declared.ownership, (*ownershipCheck).schema)),
 		"converts_only_listed", codec.If(convertsOnlyListed(), "true"),
+		"other_conversions", otherConversionsSchema(),
 		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions,
 		"migration_functions", stepFunctionsSchema(types), "types", types.Named())
 }
@@ -111,6 +112,18 @@ func conversionsSchema(types *codec.Types) string {
 		all = append(all, codec.Object("drops", codec.Array(declared.drops, codec.Quote)))
 	}
 	return "[" + strings.Join(all, ",") + "]"
+}
+
+// otherConversionsSchema lists the conversions of counters, so that hostd can refuse one that would run twice.
+func otherConversionsSchema() string {
+	var all []string
+	for _, c := range declared.conversions {
+		if c.old == nil {
+			versions := codec.Array(c.from, func(version uint32) string { return strconv.Itoa(int(version)) })
+			all = append(all, codec.Object("name", codec.Quote("counter "+codec.Quote(c.name)), "from", versions))
+		}
+	}
+	return codec.If(len(all) > 0, "["+strings.Join(all, ",")+"]")
 }
 
 func (c *conversion) schema(old string) string {

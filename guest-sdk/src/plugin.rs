@@ -50,6 +50,8 @@ pub trait Plugin {
     const OWNERSHIP: &'static [&'static [OwnershipInfo]] = &[];
     /// Whether [`Self::migrate_key`] changes only the tables and jobs that the schema's conversions name.
     const CONVERTS_ONLY_LISTED: bool = false;
+    /// The conversions of other collections: a name for each, and the versions that it converts.
+    const OTHER_CONVERSIONS: &'static [(&'static str, &'static [u32])] = &[];
     /// The named steps that have code.
     const MIGRATIONS: &'static [migration::Step] = &[];
 

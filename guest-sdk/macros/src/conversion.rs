@@ -294,8 +294,21 @@ pub(crate) fn migrate_key(methods: &Methods) -> Option<TokenStream> {
     let branches = methods.conversions.iter().map(|one| one.branch(owner));
     let only_listed = methods.migrate_key.is_none()
         && (methods.conversions.iter()).all(|one| one.info(owner).is_some());
+    let unlisted = methods
+        .conversions
+        .iter()
+        .filter(|one| one.info(owner).is_none());
+    let unlisted = unlisted.map(
+        |Conversion {
+             kind, name, from, ..
+         }| {
+            let name = format!("{kind} {}", quote!(#name));
+            quote!((#name, &[#(#from),*]))
+        },
+    );
     Some(quote! {
         const CONVERTS_ONLY_LISTED: bool = #only_listed;
+        const OTHER_CONVERSIONS: &'static [(&'static str, &'static [u32])] = &[#(#unlisted),*];
 
         #[allow(unused_variables, reason = "there may be only one old version")]
         fn migrate_key(

@@ -73,6 +73,15 @@ pub(crate) fn document<P: Plugin>(types: &mut Types) -> String {
     if !plugin.migrates.is_empty() {
         conversions(&mut json, types, plugin);
     }
+    if const { !P::OTHER_CONVERSIONS.is_empty() } {
+        json.key("other_conversions")
+            .array(P::OTHER_CONVERSIONS, |json, (name, from)| {
+                json.raw("{").key("name").text(name);
+                json.key("from")
+                    .array(from, |json, version| _ = json.number(*version))
+                    .append("}");
+            });
+    }
     if P::CONVERTS_ONLY_LISTED {
         json.key("converts_only_listed").raw("true");
     }

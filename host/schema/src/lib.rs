@@ -68,7 +68,9 @@ pub use calendar::{parse_http_date, parse_rfc3339};
 pub use call::{CommandSpec, ResolvedCall, ResolvedCommand, arguments_bytes};
 pub use cell::Cell;
 pub use column::Column;
-pub use compare::{Declarations, Finding, Once, Past, Plugins, Report, Severity, Upgrade};
+pub use compare::{
+    Declarations, Finding, Once, OtherConversion, Past, Plugins, Report, Severity, Upgrade,
+};
 pub use document::{
     Argument, Command, Condition, Conversion, Deduplicate, Field, ForeignKey, Handler, Index, Job,
     Kind, Missed, OnDelete, Route, RouteRejection, Schedule, Schema, Signature, SignatureStyle,

@@ -2,6 +2,7 @@
 
 mod new;
 mod squash;
+mod status;
 
 use crate::args::Global;
 use crate::exit::Exit;
@@ -10,10 +11,13 @@ use crate::exit::Exit;
 #[command(after_help = "\
 Examples:
   hostctl migration new cents      write the step for what has changed in the plugin's tables
+  hostctl migration status         show which steps the cluster has run
   hostctl migration squash cents   replace the steps up to this one by one file")]
 pub(crate) enum Command {
     /// Write the step that leads to the plugin's current tables
     New(new::New),
+    /// Show which steps the cluster has run, and which are pending
+    Status(status::Status),
     /// Replace old steps by one that creates their tables
     Squash(squash::Squash),
 }
@@ -21,6 +25,7 @@ pub(crate) enum Command {
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     match command {
         Command::New(new) => new::run(global, &new),
+        Command::Status(status) => status::run(global, &status),
         Command::Squash(squash) => squash::run(global, &squash),
     }
 }

@@ -170,7 +170,7 @@ fn read_component(file: &Path) -> Result<Vec<u8>, Exit> {
 }
 
 /// One of the cluster's plugins.
-async fn find(client: &Client, name: &str) -> Result<PluginInfo, Exit> {
+pub(crate) async fn find(client: &Client, name: &str) -> Result<PluginInfo, Exit> {
     among(client.plugins().await?.0, name)
 }
 

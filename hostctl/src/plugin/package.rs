@@ -74,6 +74,13 @@ pub(crate) fn schema(directory: &Path) -> Result<hostd_schema::Schema, Exit> {
     schema.ok_or_else(|| Exit::invalid("the plugin has no schema"))
 }
 
+/// Builds and compiles the plugin in a directory.
+pub(crate) fn compiled(directory: &Path) -> Result<std::sync::Arc<hostd_machine::Plugin>, Exit> {
+    let built = build(directory, Options::default())?;
+    let engine = hostd_testing::new_engine().map_err(|fault| Exit::Failed(fault.to_string()))?;
+    (engine.compile(&built.component)).map_err(|error| Exit::invalid(error.to_string()))
+}
+
 /// A path relative to the current directory, if it is below it.
 pub(super) fn from_here(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();

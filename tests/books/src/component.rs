@@ -30,6 +30,8 @@ pub struct Version {
     pub migrates: Vec<u32>,
     /// How it converts them.
     pub conversions: Vec<Conversion>,
+    /// As `other_conversions` in a schema.
+    pub others: Vec<Value>,
 }
 
 /// A function of a step.
@@ -152,6 +154,7 @@ impl Version {
             "tables": self.tables,
             "conversions": conversions.map(|it| json!({"from": it.from, "table": it.tables[0], "into": it.tables[1], "old": row})).collect::<Value>(),
             "converts_only_listed": true,
+            "other_conversions": self.others,
             "invariants": self.unlucky.iter().map(|it| json!({"name": "lucky", "table": it})).collect::<Value>(),
             "migration_functions": self.functions.iter().map(|it| it.declaration.clone()).collect::<Value>(),
         })

@@ -202,6 +202,7 @@ impl Engine {
             layouts: Arc::new(Layouts::new(&schema)),
             has_host_tables: has_host_tables(imports),
             converts_only_listed: converts_only_listed(exported),
+            other_conversions: hostd_schema::OtherConversion::all_in(exported),
             index_problem: compat::index_problem(exported).filter(|_| !imports.has("indexes")),
             login_problem: logins
                 .and_then(|it| it.and(one_database(declared.database_count)).err()),

@@ -40,6 +40,7 @@ pub struct Plugin {
     pub(crate) has_host_tables: bool,
     /// Whether `migrate-key` returns each key as it is, unless a conversion of the schema names its table or job.
     pub(crate) converts_only_listed: bool,
+    pub(crate) other_conversions: Vec<hostd_schema::OtherConversion>,
     /// It declares conditions or case rules of indexes without their import. Cluster versions before 15 ignore them.
     pub(crate) index_problem: Option<PluginError>,
     /// Why it cannot have them. It is refused for that only by a cluster version that knows the import.

@@ -20,7 +20,7 @@ use callers::Callers;
 pub use calls::Plugins;
 pub(crate) use difference::name as type_name;
 pub(crate) use difference::{Difference, tagged_differences};
-pub use once::{Declarations, Once, Past};
+pub use once::{Declarations, Once, OtherConversion, Past};
 
 /// A report has at most so many findings of each severity.
 const FINDINGS_MAX: usize = 200;

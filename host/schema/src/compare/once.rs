@@ -8,13 +8,53 @@ use super::{Report, Severity};
 use crate::{Conversion, Language, Schema};
 
 /// The subject of code that gets the keys which no listed conversion has.
-const OTHERS: &str = "the migration of other keys";
+const OTHERS: &str = "other keys";
+
+/// What the subject of an [`OtherConversion`] begins with.
+const COLLECTION: &str = "the ";
+
+/// The conversion of a map, cell, counter or list, which no [`Schema`] has.
+#[derive(Clone, Debug, Deserialize)]
+pub struct OtherConversion {
+    /// Its kind and name.
+    name: String,
+    /// Empty for all versions from which the plugin migrates.
+    from: Vec<u32>,
+}
+
+impl OtherConversion {
+    /// Those in a plugin's export `schema`. Older cluster versions ignore them, so malformed ones count as none.
+    pub fn all_in(exported: &str) -> Vec<Self> {
+        #[derive(Deserialize)]
+        struct Document {
+            other_conversions: Vec<OtherConversion>,
+        }
+        let document = (exported.len() <= crate::SCHEMA_BYTES_MAX)
+            .then(|| serde_json::from_str(exported).ok());
+        document
+            .flatten()
+            .map_or_else(Vec::new, |it: Document| it.other_conversions)
+    }
+
+    fn converts(&self, version: u32) -> bool {
+        self.from.is_empty() || self.from.contains(&version)
+    }
+
+    fn subject(&self) -> String {
+        format!(
+            "{COLLECTION}{}",
+            hostd_protocol::text::shortened(&self.name, 128)
+        )
+    }
+}
 
 /// What a version declares about schema versions.
 #[derive(Clone, Copy, Debug)]
 pub struct Declarations<'a> {
     /// Its tables and conversions.
     pub schema: &'a Schema,
+    /// Its conversions of other collections.
+    pub others: &'a [OtherConversion],
     /// The schema version that it writes.
     pub version: u32,
     /// Those that it uses as they are.
@@ -56,6 +96,8 @@ impl Declarations<'_> {
                 .filter(|it| it.converts(version));
             let others = (!self.converts_only_listed).then(|| OTHERS.to_owned());
             let subjects = own.filter_map(Conversion::subject).chain(others);
+            let named = self.others.iter().filter(|it| it.converts(version));
+            let subjects = subjects.chain(named.map(OtherConversion::subject));
             all.extend(subjects.map(|it| (version, it)));
         }
         all
@@ -125,6 +167,7 @@ impl Once<'_> {
 
     fn has_rows(&self, subject: &str) -> bool {
         subject == OTHERS
+            || subject.starts_with(COLLECTION)
             || self.writers.iter().any(|it| match subject.split_once(' ') {
                 Some(("table", name)) => it.table(name).is_some(),
                 Some((_, name)) => it.jobs.iter().any(|it| it.name == name),
@@ -146,7 +189,14 @@ impl Once<'_> {
                 format!("has a conversion from schema version {version} that would never run");
             let (severity, change, advice) = if *version < present {
                 let is_superseded = past.iter().any(|it| it.0 > *version && it.1 == *subject);
+                // An SDK before 0.7 has not named the collections that it converts.
+                let may_be_known = subject.starts_with(COLLECTION)
+                    && count(past, &(*version, OTHERS.to_owned())) > 0
+                    && !past
+                        .iter()
+                        .any(|it| it.0 == *version && it.1.starts_with(COLLECTION));
                 if self.has_run
+                    || may_be_known
                     || runs
                     || is_superseded
                     || past.iter().all(|it| it.0 != *version)
@@ -192,7 +242,14 @@ impl Once<'_> {
                      with {}",
                     from(present)
                 );
-                (Severity::Misreads, skipped, advice)
+                // Code for plain keys may do the work, and a collection may not exist yet.
+                let is_certain = reads || count(declared, &(present, OTHERS.to_owned())) == 0;
+                let severity = if is_certain {
+                    Severity::Misreads
+                } else {
+                    Severity::Warning
+                };
+                (severity, skipped, advice)
             };
             report.add(severity, subject.clone(), &change, &advice);
         }
@@ -236,21 +293,27 @@ impl Once<'_> {
                 &advice,
             );
         }
-        let Some(running) = &self.running else { return };
-        for conversion in self.running_now() {
-            let Some(subject) = conversion.subject().filter(|it| self.has_rows(it)) else {
-                continue;
-            };
-            let earlier = running.migrates.iter().find(|&&version| {
+        let Some(running) = self.running.filter(|_| present < self.next.version) else {
+            return;
+        };
+        for &version in running.migrates.iter().filter(|it| **it < present) {
+            let listed = self.running_now().filter(|next| {
                 let mut all = running.schema.conversions.iter();
-                version < present
-                    && present < self.next.version
-                    && conversion.converts(version)
+                next.converts(version)
                     && all.any(|it| {
-                        it.converts(version) && self.may_be_same(running.schema, it, conversion)
+                        it.converts(version) && self.may_be_same(running.schema, it, next)
                     })
             });
-            if let Some(version) = earlier {
+            let others = self.next.others.iter().filter(|next| {
+                let mut all = running.others.iter();
+                next.converts(present)
+                    && next.converts(version)
+                    && all.any(|it| it.converts(version) && it.name == next.name)
+            });
+            let subjects = listed
+                .filter_map(Conversion::subject)
+                .chain(others.map(OtherConversion::subject));
+            for subject in subjects.filter(|it| self.has_rows(it)) {
                 let change = format!(
                     "has a conversion that may be the one from schema version {version}, and would run again"
                 );

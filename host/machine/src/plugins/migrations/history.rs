@@ -48,6 +48,7 @@ fn declarations(plugin: &Plugin) -> Declarations<'_> {
     let description = plugin.description();
     Declarations {
         schema: plugin.schema(),
+        others: &plugin.other_conversions,
         version: description.state_version,
         reads: &description.reads_state_versions,
         migrates: &description.migrates_state_versions,

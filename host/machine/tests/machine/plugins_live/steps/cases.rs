@@ -470,7 +470,10 @@ fn a_write_to_a_row_that_very_many_look_up_begins_the_migration_again() {
         table: 0,
         kind: Kind::LookUp,
     }]);
-    let one = Version { burn: 0, ..Project::default().version(1) };
+    let one = Version {
+        burn: 0,
+        ..Project::default().version(1)
+    };
     let two = look_up.version(2);
     let mut books = Books::new(&one);
     books.put("a", [account(1, 5)]);

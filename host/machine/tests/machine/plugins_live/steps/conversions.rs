@@ -238,7 +238,16 @@ fn each_mistake_is_refused_with_the_line_to_write() {
         tables: ['a', 'l'],
         ..cents(&[])
     };
+    let of_map = |state| Version {
+        others: vec![json!({"name": "map m", "from": []})],
+        ..version(state, state, &[state - 1], &[])
+    };
     let cases = [
+        (
+            vec![of_map(2)],
+            of_map(3),
+            "the map m has a conversion that may be the one from schema version 1",
+        ),
         (
             vec![second.clone()],
             version(9, 3, &[2], &[cents(&[]), scale('b', 7, &[])]),
