@@ -3,6 +3,7 @@
 //! Ask for a plan, upload the components of its versions, and apply it. The methods are hidden, because their types may still change.
 
 use hostd_protocol::deploy::{Application, Confirmation, DeployRequest, Plan};
+use hostd_protocol::rollback::{RollbackPlan, RollbackRequest, Subject};
 use hostd_protocol::site::{SiteChange, UPLOAD_BYTES_MAX};
 use hostd_protocol::{Activated, CallError, Reply, Request, Response};
 
@@ -26,11 +27,26 @@ impl Client {
         application: Application,
         confirmation: Confirmation,
     ) -> Result<Option<Activated>, CallError> {
-        match self.ask_deploy(application, Some(confirmation)).await? {
-            Response::Reply(Reply::Ok) => Ok(None),
-            Response::Reply(reply) => Ok(Some(Activated::from(&reply))),
+        migration_of(self.ask_deploy(application, Some(confirmation)).await?)
+    }
+
+    /// What taking back the last deploy of an application would change. It logs nothing, and needs cluster version 16.
+    pub async fn plan_rollback(&self, subject: Subject) -> Result<RollbackPlan, CallError> {
+        match self.ask_rollback(subject, None).await? {
+            Response::RollbackPlan(plan) => Ok(*plan),
             _ => Err(failure::unexpected()),
         }
+    }
+
+    /// As [`Client::deploy`], for the plan of a rollback. The cluster finishes that by itself after a migration, and a further call
+    /// tells how it has ended. A confirmation takes back one deploy, however often it is sent.
+    pub async fn roll_back(
+        &self,
+        application: &str,
+        confirmation: Confirmation,
+    ) -> Result<Option<Activated>, CallError> {
+        let subject = Subject::Application(application.into());
+        migration_of(self.ask_rollback(subject, Some(confirmation)).await?)
     }
 
     /// Uploads pieces of a site's files, and passes the size of each batch that is stored to `progress`.
@@ -65,6 +81,21 @@ impl Client {
         }
     }
 
+    async fn ask_rollback(
+        &self,
+        subject: Subject,
+        confirmation: Option<Confirmation>,
+    ) -> Result<Response, CallError> {
+        let request = Request::Rollback {
+            request: Box::new(RollbackRequest {
+                subject,
+                confirmation,
+            }),
+            timeout_ms: 0,
+        };
+        self.ask_compiling(request, |_| {}).await
+    }
+
     async fn ask_deploy(
         &self,
         application: Application,
@@ -83,5 +114,14 @@ impl Client {
             |_| {},
         )
         .await
+    }
+}
+
+/// The activation at which the steps of a plan have stopped, if they have.
+fn migration_of(response: Response) -> Result<Option<Activated>, CallError> {
+    match response {
+        Response::Reply(Reply::Ok) => Ok(None),
+        Response::Reply(reply) => Ok(Some(Activated::from(&reply))),
+        _ => Err(failure::unexpected()),
     }
 }

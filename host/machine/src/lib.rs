@@ -49,7 +49,7 @@ pub use access::policy;
 pub use data::bulk::reads::BulkReader;
 pub use data::settings::reads::SettingsReader;
 pub use data::tables::reads::TablesReader;
-pub use deploy::reads::DeploysReader;
+pub use deploy::reads::{DeploysReader, Rollback};
 pub use erasure::reads::ErasureReader;
 pub use erasure::{Cut, Mark, Rounds, reads::Held};
 pub use logins::reads::LoginsReader;

@@ -208,5 +208,5 @@ pub const VERSION_TAGGED_STATUS: u32 = 16;
 pub const VERSION_TYPED_CALLERS: u32 = 16;
 
 /// Plugins can import `migrations`: the cluster records their named steps, and can take them back. A conversion that could run
-/// twice or never is refused.
+/// twice or never is refused. A deploy remembers what it replaces, and can be taken back.
 pub const VERSION_STEPS: u32 = 16;

@@ -47,6 +47,11 @@ pub enum Step {
     Outbox(Box<OutboxChange>),
     /// Gives a version of a plugin its site.
     Site(Box<Publication>),
+    /// Remembers the values of the items that this run changes, for a rollback. From cluster version 16 on.
+    Remember(u64, BTreeSet<Item>),
+    /// Forgets the last deploy, which this run has taken back. If an earlier step begins a migration, the steps after that one wait
+    /// in the state, and are applied when it takes over. From cluster version 16 on.
+    TakenBack(u64),
 }
 
 /// Something that an application can declare, without its value. The state keeps it, so its encoding is fixed.

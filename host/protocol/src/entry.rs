@@ -281,7 +281,11 @@ impl Command {
     pub fn of_step(principal: &str, step: &Step) -> Option<Self> {
         let principal = principal.to_owned();
         Some(match step.clone() {
-            Step::Record(..) | Step::Conceal(..) | Step::Site(_) => return None,
+            Step::Record(..)
+            | Step::Conceal(..)
+            | Step::Site(_)
+            | Step::Remember(..)
+            | Step::TakenBack(_) => return None,
             Step::Plugin(change) => Self::Plugin { principal, change },
             Step::Migration(change) => Self::Migration { principal, change },
             Step::Settings(change) => Self::Settings { principal, change },

@@ -46,6 +46,7 @@ pub mod profile;
 pub mod reply;
 pub mod request;
 pub mod revision;
+pub mod rollback;
 pub mod rows;
 pub mod schema;
 pub mod settings;

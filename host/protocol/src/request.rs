@@ -276,6 +276,13 @@ pub enum Request {
     /// The status of all members with their warnings. Answered by [`Response::ClusterStatus`]. Nodes with
     /// [`ALPN_CLIENT_3`](crate::ALPN_CLIENT_3) know it.
     ClusterStatus,
+    /// Plans the rollback of a deploy, or applies it. Nodes with cluster version 16 or later know it.
+    Rollback {
+        /// What is asked for.
+        request: Box<crate::rollback::RollbackRequest>,
+        /// How long the node may take before it answers `timeout`, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 /// Work that reads the whole state.
@@ -296,6 +303,7 @@ impl Request {
             | Self::Migration { timeout_ms, .. }
             | Self::CheckUpgrade { timeout_ms, .. }
             | Self::Deploy { timeout_ms, .. }
+            | Self::Rollback { timeout_ms, .. }
             | Self::Verify { timeout_ms }
             | Self::ChangePolicy { timeout_ms, .. }
             | Self::Snapshot(SnapshotRequest::Now { timeout_ms }) => Some(timeout_ms),
@@ -455,6 +463,8 @@ pub enum Response {
     ClusterStatus(Tagged<ClusterStatus>),
     /// The result of a dry run, with what it has covered.
     DryRunReport(Tagged<DryRunReport>),
+    /// What a rollback would do.
+    RollbackPlan(Box<crate::rollback::RollbackPlan>),
 }
 
 impl Response {

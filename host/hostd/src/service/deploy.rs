@@ -1,9 +1,10 @@
-//! Plans deploys, and applies confirmed ones. The machine's view makes all decisions.
+//! Plans deploys and rollbacks, and applies confirmed ones. The machine's view makes all decisions.
 
 use std::sync::Arc;
 
-use hostd_machine::{Fault, Plugin};
+use hostd_machine::{Fault, Plugin, Rollback};
 use hostd_protocol::deploy::{DeployRequest, OUTDATED};
+use hostd_protocol::rollback::RollbackRequest;
 use hostd_protocol::{
     CallError, Candidate, Command, FailureCode, RejectionCode, Reply, Response, codec,
 };
@@ -45,24 +46,79 @@ impl Service {
                     .map_err(fault)??
                     .map_or(Next::Answer(Response::Reply(Reply::Ok)), Next::Log))
             });
-            let deployment = match planned.await? {
-                Next::Answer(response) => return Ok(response),
-                Next::Log(deployment) => Box::new(deployment),
-            };
-            if codec::encode(&deployment).len() > STEPS_BYTES_MAX {
-                let message = "a deploy changes at most 4 MiB of settings, rules and endpoints; keep large data in a table";
-                return Err(failure(FailureCode::TooLarge, message));
+            if let Some(response) = self.carry_out(principal, planned.await?, deadline).await? {
+                return Ok(response);
             }
-            let (principal, has_steps) = (principal.to_owned(), !deployment.steps.is_empty());
-            let command = Command::Deploy {
-                principal,
-                deployment,
+        }
+    }
+
+    pub(crate) async fn roll_back(
+        &self,
+        principal: &str,
+        RollbackRequest {
+            subject,
+            confirmation,
+        }: RollbackRequest,
+        deadline: Instant,
+    ) -> Result<Response, CallError> {
+        loop {
+            let (view, asked) = (
+                self.current_view().await?,
+                (subject.clone(), confirmation.clone()),
+            );
+            let found = off_thread(move || {
+                Ok(Rollback::of(view, &asked.0, asked.1.as_ref()).map_err(fault)??)
+            });
+            let Some(rollback) = found.await? else {
+                return Ok(Response::Reply(Reply::Ok));
             };
-            match self.replica.write(command, deadline).await? {
-                Err(it) if it.code == RejectionCode::Rejected(OUTDATED.into()) => {}
-                Ok(_) if !has_steps => {}
-                outcome => return Ok(Response::Reply(outcome?)),
+            let request = DeployRequest {
+                application: rollback.application().clone(),
+                confirmation: confirmation.clone(),
+            };
+            let versions = self.compile_declared(principal, &request, deadline).await?;
+            let by = principal.to_owned();
+            let planned = off_thread(move || {
+                let Some(confirmation) = &request.confirmation else {
+                    let plan = rollback.plan(&by, &versions).map_err(fault)?;
+                    return Ok(Next::Answer(Response::RollbackPlan(Box::new(plan))));
+                };
+                Ok(Next::Log(
+                    rollback
+                        .confirmed(&by, &versions, confirmation)
+                        .map_err(fault)??,
+                ))
+            });
+            if let Some(response) = self.carry_out(principal, planned.await?, deadline).await? {
+                return Ok(response);
             }
+        }
+    }
+
+    /// Logs the planned steps, if there are any. `None` if the node has to plan again.
+    async fn carry_out(
+        &self,
+        principal: &str,
+        next: Next,
+        deadline: Instant,
+    ) -> Result<Option<Response>, CallError> {
+        let deployment = match next {
+            Next::Answer(response) => return Ok(Some(response)),
+            Next::Log(deployment) => Box::new(deployment),
+        };
+        if codec::encode(&deployment).len() > STEPS_BYTES_MAX {
+            let message = "a deploy changes at most 4 MiB of settings, rules and endpoints; keep large data in a table";
+            return Err(failure(FailureCode::TooLarge, message));
+        }
+        let (principal, has_steps) = (principal.to_owned(), !deployment.steps.is_empty());
+        let command = Command::Deploy {
+            principal,
+            deployment,
+        };
+        match self.replica.write(command, deadline).await? {
+            Err(it) if it.code == RejectionCode::Rejected(OUTDATED.into()) => Ok(None),
+            Ok(_) if !has_steps => Ok(None),
+            outcome => Ok(Some(Response::Reply(outcome?))),
         }
     }
 

@@ -324,6 +324,13 @@ impl Service {
                 let deadline = Instant::now() + timeout_of(timeout_ms);
                 self.deploy(principal, *request, deadline).await
             }
+            Request::Rollback {
+                request,
+                timeout_ms,
+            } => {
+                let deadline = Instant::now() + timeout_of(timeout_ms);
+                self.roll_back(principal, *request, deadline).await
+            }
             Request::Certificates { .. }
             | Request::DryRun { .. }
             | Request::FailedTimers { .. }

@@ -1,6 +1,7 @@
 //! Applies the steps of a deploy, unless the cluster has changed since they were planned.
 
 use hostd_protocol::deploy::{Deployment, OUTDATED, Step};
+use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::site::SiteChange;
 use hostd_protocol::{Activated, Command, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 
@@ -43,19 +44,31 @@ impl Machine {
         deployment: &Deployment,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let layers = &mut self.state.layers;
-        let count = changes(layers)?;
-        if count != deployment.changes_seen {
+        if changes(&self.state.layers)? != deployment.changes_seen {
             let code = RejectionCode::Rejected(OUTDATED.into());
             let message = "the cluster has changed since these steps were planned";
             return Ok(Err(Rejection::new(code, message)));
         }
+        let by = (&*deployment.application, principal);
+        self.apply_steps(moment, by, &deployment.steps, events)
+    }
+
+    /// Applies steps until one is rejected or begins a migration.
+    pub(super) fn apply_steps(
+        &mut self,
+        moment: &Moment<'_>,
+        by @ (application, principal): (&str, &str),
+        steps: &[Step],
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
+        let layers = &mut self.state.layers;
+        let count = changes(layers)?;
         layers.set_value(changes_key(), &(count + 1), moment.revision);
-        for step in &deployment.steps {
+        for (at, step) in steps.iter().enumerate() {
             let layers = &mut self.state.layers;
             if let Step::Record(run, items) = step {
                 let mut all = records(layers)?;
-                let record = all.entry(deployment.application.clone()).or_default();
+                let record = all.entry(application.to_owned()).or_default();
                 if record.run != *run {
                     (record.run, record.began) = (*run, moment.now);
                 }
@@ -67,12 +80,29 @@ impl Machine {
                 if let Err(rejection) = self.publish_site(moment, publication)? {
                     return Ok(Err(rejection));
                 }
+            } else if let Step::Remember(run, items) = step {
+                self.remember(moment, by, (*run, items))?;
+            } else if let Step::TakenBack(run) = step {
+                self.drop_deploy(moment, application, *run)?;
             } else if let Some(command) = Command::of_step(principal, step) {
-                match self.apply_command(moment, &command, &[], events)? {
-                    Ok(reply) if Activated::from(&reply).result != "migrating" => {}
-                    last => return Ok(last),
+                let reply = match self.apply_command(moment, &command, &[], events)? {
+                    Ok(reply) => reply,
+                    rejected => return Ok(rejected),
+                };
+                let (activated, rest) = (Activated::from(&reply), &steps[at + 1..]);
+                if activated.result != "migrating" {
+                    continue;
                 }
+                if let Step::Migration(MigrationChange::Revert { digest, .. }) = step
+                    && rest.iter().any(|it| matches!(it, Step::TakenBack(_)))
+                {
+                    self.defer_steps(moment, by, (activated.plugin, *digest), rest)?;
+                }
+                return Ok(Ok(reply));
             }
+        }
+        if let Some(Step::Remember(..)) = steps.first() {
+            self.finish_deploy(moment, application)?;
         }
         Ok(Ok(Reply::Ok))
     }

@@ -147,6 +147,7 @@ impl Machine {
                 outcome
             };
             if !Arc::ptr_eq(&plugins, &self.state.catalogue) {
+                self.review_deploys(&moment, &plugins, &mut applied.events)?;
                 let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
                 self.bulk(&moment).review_kept(&before)?;
                 if self.collector.note_plugins(&before, &plugins) {

@@ -138,12 +138,12 @@ impl Machine {
         Ok(Ok(Reply::Text(label(&list(layers, &site)?))))
     }
 
-    /// Drops the releases that are no longer kept, and then the lists and pieces that no release has.
+    /// Drops the releases that are no longer kept, and then the lists and pieces that no release has and no rollback needs.
     fn sweep_sites(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+        let mut sites = self.remembered_sites()?;
         let (state, now) = (&mut self.state, moment.now);
         let layers: &Layers = &state.layers;
         let (mut writes, mut upkeep) = (Writes::new(), Upkeep::default());
-        let mut sites = BTreeSet::new();
         for key in keys(layers, Kind::Releases)? {
             let mut releases: Releases = layers.value(&key)?.unwrap_or_default();
             let record = state.catalogue.record(&String::from_utf8_lossy(name(&key)));

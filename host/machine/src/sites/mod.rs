@@ -6,6 +6,7 @@
 //! Except for `commands` and `reads`, it must not know: plugins, deploys, and HTTP.
 
 mod commands;
+mod lasting;
 pub(crate) mod reads;
 
 use hostd_protocol::site::{Digest, Site};
@@ -109,7 +110,7 @@ impl Upkeep {
     }
 }
 
-fn sweep_soon(layers: &mut Layers, moment: &Moment<'_>) -> Result<(), Fault> {
+pub(crate) fn sweep_soon(layers: &mut Layers, moment: &Moment<'_>) -> Result<(), Fault> {
     let mut upkeep = Upkeep::of(layers)?;
     upkeep.add_due(moment.now);
     upkeep.save(layers, moment);
@@ -132,8 +133,13 @@ pub(crate) fn label(site: &Site) -> String {
     }
 }
 
+/// The site with this digest, unless a sweep has deleted it.
+pub(crate) fn stored_list(layers: &Layers, digest: &Digest) -> Result<Option<Site>, Fault> {
+    layers.value(&Kind::List.key(digest))
+}
+
 fn list(layers: &Layers, digest: &Digest) -> Result<Site, Fault> {
-    let site = layers.value(&Kind::List.key(digest))?;
+    let site = stored_list(layers, digest)?;
     site.ok_or_else(|| Fault::Corrupt("a site without its list of files".into()))
 }
 
@@ -183,4 +189,37 @@ pub(crate) fn forget(layers: &mut Layers, moment: &Moment<'_>, plugin: &str) -> 
     }
     layers.set(Kind::Releases.key(plugin.as_bytes()), None, moment.revision);
     sweep_soon(layers, moment)
+}
+
+/// The digest of a plugin's site, also if the plugin was removed.
+pub(crate) fn last_digest(layers: &Layers, plugin: &str) -> Result<Option<Digest>, Fault> {
+    Ok(Releases::of(layers, plugin)?.and_then(|it| it.site()))
+}
+
+/// Reduces the sites that were replaced from the time `since` on to the files that old pages need. No version comes back with these
+/// sites, and the next sweep deletes their other files.
+pub(crate) fn withdraw(
+    layers: &mut Layers,
+    moment: &Moment<'_>,
+    plugin: &str,
+    since: TimeNs,
+) -> Result<(), Fault> {
+    let Some(mut releases) = Releases::of(layers, plugin)? else {
+        return Ok(());
+    };
+    let served = releases.site();
+    for release in &mut releases.all {
+        if let Some(digest) = release.site.filter(|it| Some(*it) != served)
+            && release.replaced.is_some_and(|time| time >= since)
+        {
+            let mut site = list(layers, &digest)?;
+            site.files
+                .retain(|path, file| lasting::outlives_deploy(path, file));
+            let digest = digest_of(&site);
+            layers.set_value(Kind::List.key(&digest), &site, moment.revision);
+            // No component has this digest.
+            (release.component, release.site) = (Digest::default(), Some(digest));
+        }
+    }
+    releases.save(layers, moment, plugin)
 }

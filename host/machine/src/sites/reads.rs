@@ -5,7 +5,8 @@ use std::sync::Arc;
 use hostd_protocol::TimeNs;
 use hostd_protocol::site::{Digest, Site};
 
-use super::{Kind, Releases, Upkeep, list, missing};
+use super::lasting::outlives_deploy;
+use super::{Kind, Releases, Upkeep, last_digest, list, missing};
 use crate::Fault;
 use crate::plugins::catalogue::Catalogue;
 use hostd_store::Layers;
@@ -34,7 +35,7 @@ impl SitesReader<'_> {
             .collect())
     }
 
-    /// The first of these sites, with the other files of the rest. Pages that are gone stay gone: no old page needs another one.
+    /// The first of these sites, with those files of the rest that outlive their deploy.
     pub fn served(&self, digests: &[Digest]) -> Result<Option<Site>, Fault> {
         let Some((first, replaced)) = digests.split_first() else {
             return Ok(None);
@@ -42,7 +43,7 @@ impl SitesReader<'_> {
         let mut site = list(self.layers, first)?;
         for digest in replaced {
             let files = list(self.layers, digest)?.files.into_iter();
-            for (path, file) in files.filter(|(_, file)| !file.is_page()) {
+            for (path, file) in files.filter(|(path, file)| outlives_deploy(path, file)) {
                 site.files.entry(path).or_insert(file);
             }
         }
@@ -62,7 +63,7 @@ impl SitesReader<'_> {
 
     /// The site of a plugin, also of one that was removed.
     pub(crate) fn last_site(&self, plugin: &str) -> Result<Option<Site>, Fault> {
-        let digest = Releases::of(self.layers, plugin)?.and_then(|it| it.site());
+        let digest = last_digest(self.layers, plugin)?;
         digest.map(|it| list(self.layers, &it)).transpose()
     }
 

@@ -7,10 +7,11 @@ use super::Retry::{ChangeOnce, Idempotent, Read, ReadOnce};
 use super::Right::{Administer, Enter, Node, Observe};
 use super::{Feature, Operation, Text, declare};
 use crate::cluster_version as since;
-use crate::deploy::{DeployRequest, Deployment, Step};
+use crate::deploy::{Confirmation, DeployRequest, Deployment, Step};
 use crate::migration::{MigrationChange, MigrationRequest};
 use crate::outbox::{Delivery, OutboxChange};
 use crate::past::Question;
+use crate::rollback::{RollbackRequest, Subject};
 use crate::rows::bulk::{BulkChange, Destination};
 use crate::rows::read::ReadRequest;
 use crate::rows::write::{Action, Purpose, Write, WriteRequest};
@@ -262,6 +263,7 @@ impl Request {
             Self::Bulk(change) => bulk(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Deploy { request, .. } => deploy(request),
+            Self::Rollback { request, .. } => rollback(request),
             Self::Site(change) => site(change),
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
@@ -381,8 +383,22 @@ fn settings(change: &SettingsChange) -> Operation {
 /// With the confirmed items, but without their values.
 fn deploy(request: &DeployRequest) -> Operation {
     let name = shortened(&request.application.name, 64);
-    let Some(confirmation) = &request.confirmation else {
-        return declare(Administer, Read, format!("deploy {name} (plan)")).since(DEPLOYS);
+    planned(&format!("deploy {name}"), request.confirmation.as_ref()).since(DEPLOYS)
+}
+
+fn rollback(request: &RollbackRequest) -> Operation {
+    let words = match &request.subject {
+        Subject::Only => "rollback".into(),
+        Subject::Application(name) => format!("rollback {}", shortened(name, 64)),
+        Subject::Plugin(name) => format!("rollback of the deploy of {}", shortened(name, 64)),
+    };
+    planned(&words, request.confirmation.as_ref()).since(STEPS)
+}
+
+/// A request for a plan, or its confirmation.
+fn planned(words: &str, confirmation: Option<&Confirmation>) -> Operation {
+    let Some(confirmation) = confirmation else {
+        return declare(Administer, Read, format!("{words} (plan)"));
     };
     let changes = confirmation.changes.iter();
     let changes: Vec<_> = changes
@@ -391,13 +407,12 @@ fn deploy(request: &DeployRequest) -> Operation {
     let options = confirmation
         .options
         .skipping_invariants(confirmation.skip_invariants);
-    let words = format!("deploy {name}{}: {}", options.flags(), changes.join("; "));
+    let words = format!("{words}{}: {}", options.flags(), changes.join("; "));
     declare(
         Administer,
         Idempotent,
         shortened(&words, 4_096).into_owned(),
     )
-    .since(DEPLOYS)
 }
 
 /// A repeated deployment is outdated, so it has no effect.
@@ -419,9 +434,17 @@ fn steps(deployment: &Deployment) -> Operation {
         [] => format!("{}: only its record", deployment.application),
         steps => format!("{}: {}", deployment.application, steps.join(", ")),
     };
-    declare(Administer, Idempotent, "deploy")
-        .shown_as("deploy", details)
-        .since(DEPLOYS)
+    let has = |is_it: fn(&Step) -> bool| deployment.steps.iter().any(is_it);
+    let (kind, feature) = if has(|it| matches!(it, Step::TakenBack(_))) {
+        ("rollback", STEPS)
+    } else if has(|it| matches!(it, Step::Remember(..))) {
+        ("deploy", STEPS)
+    } else {
+        ("deploy", DEPLOYS)
+    };
+    declare(Administer, Idempotent, kind)
+        .shown_as(kind, details)
+        .since(feature)
 }
 
 fn site(change: &SiteChange) -> Operation {

@@ -6,20 +6,25 @@
 //! 2. Users lose old secrets, endpoints are set, and the rules change as far as the old code allows (`access`).
 //! 3. Each plugin is activated, with its settings, its limits, its site, and the rules that have waited for it (`plugins`).
 //! 4. What is no longer declared is removed, new users are added, and the record keeps only the new items.
+//!
+//! `rollback` plans the way back with the same parts.
 
 mod access;
 mod plugins;
+mod rollback;
 mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_STEPS;
 use hostd_protocol::deploy::{
     Action, Application, Change, Confirmation, Deployment, Item, Plan, Shown, Step,
 };
 use hostd_protocol::outbox::OutboxChange;
 use hostd_protocol::{Rejection, RejectionCode, hex};
 
+pub use self::rollback::Rollback;
 use super::{Record, changes, records};
 use crate::Fault;
 use crate::outbox::endpoints;
@@ -42,6 +47,9 @@ struct Planner<'a> {
     /// Whether a check has found something that the confirmation does not allow.
     is_incompatible: bool,
     steps: Vec<Step>,
+    is_rollback: bool,
+    /// In a rollback, the activation that comes before all of `steps`, after the changes that it cannot do without.
+    leading: Vec<Step>,
 }
 
 /// Reads what is deployed, and plans deploys.
@@ -106,7 +114,7 @@ impl DeploysReader<'_> {
         let record = records(&self.view.layers)?.remove(name).unwrap_or_default();
         if ![confirmation.run, confirmation.last_run].contains(&record.run) {
             let message = format!(
-                "another deploy of {name} has taken over, so this one stops; to replace its result, deploy again"
+                "another deploy of {name} has taken over, so this one stops; to replace its result, run the command again"
             );
             return Ok(Err(refusal("overtaken", message)));
         }
@@ -139,6 +147,21 @@ impl<'a> Planner<'a> {
         (application, versions): (&'a Application, &[Arc<Plugin>]),
         confirmation: &'a Confirmation,
     ) -> Result<Self, Fault> {
+        let mut planner = Self::new(view, principal, application, confirmation)?;
+        planner.plan_steps(versions)?;
+        (planner.plan.changes).sort_by(|one, other| one.item.cmp(&other.item));
+        if view.cluster_version() >= VERSION_STEPS {
+            planner.steps.insert(0, planner.remember());
+        }
+        Ok(planner)
+    }
+
+    fn new(
+        view: &'a View,
+        principal: &'a str,
+        application: &'a Application,
+        confirmation: &'a Confirmation,
+    ) -> Result<Self, Fault> {
         let mut others = records(&view.layers)?;
         let record = others.remove(&application.name).unwrap_or_default();
         let foreign = others.into_iter().flat_map(|(name, other)| {
@@ -146,7 +169,7 @@ impl<'a> Planner<'a> {
             let items = items.filter(|it| !matches!(it, Item::Environment(_)));
             items.map(move |item| (item, name.clone()))
         });
-        let mut planner = Self {
+        Ok(Self {
             view,
             principal,
             application,
@@ -160,10 +183,19 @@ impl<'a> Planner<'a> {
             declared: items_of(application),
             is_incompatible: false,
             steps: Vec::new(),
-        };
-        planner.plan_steps(versions)?;
-        (planner.plan.changes).sort_by(|one, other| one.item.cmp(&other.item));
-        Ok(planner)
+            is_rollback: false,
+            leading: Vec::new(),
+        })
+    }
+
+    /// The step that remembers what the plan changes. The environment is only in the record, which is remembered as a whole.
+    fn remember(&self) -> Step {
+        let changed = self.plan.changes.iter().filter(|it| {
+            matches!(it.action, Action::Add | Action::Change | Action::Remove)
+                && !matches!(it.item, Item::Environment(_))
+        });
+        let items = changed.map(|it| it.item.clone());
+        Step::Remember(self.confirmation.run, items.collect())
     }
 
     #[hostd_planted::site("deploy-records-late")]
@@ -364,7 +396,7 @@ fn refusal(code: &str, message: String) -> Rejection {
 
 fn changed(what: &str) -> Rejection {
     let message = format!(
-        "the cluster has changed since the plan was made: {what}. Deploy again for a new plan"
+        "the cluster has changed since the plan was made: {what}. Run the command again for a new plan"
     );
     refusal("changed", message)
 }

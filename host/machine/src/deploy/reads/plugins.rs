@@ -80,18 +80,27 @@ impl<'a> Planner<'a> {
         }
         self.check_calls(&schemas, &rules.new);
         self.steps.extend(rules.steps(&outdated));
-        if left.iter().any(|it| outdated.contains(&*it.0.name)) {
+        let mut leading = self.leading_version(&left);
+        // The rules do not change before the leading version has taken over.
+        let upgraded = left.iter().filter(|it| outdated.contains(&*it.0.name));
+        if upgraded.count() > usize::from(leading.is_some()) {
             self.plan.warnings.extend(rules.gap());
         }
         while !left.is_empty() {
-            let (declared, version) = left.remove(self.next_of(&left));
+            let (declared, version) = left.remove(leading.unwrap_or_else(|| self.next_of(&left)));
             let mut around = self.plan_settings(declared, version, dropped)?;
+            if leading.is_some() {
+                self.leading.append(&mut around.before);
+            }
             self.plan_limits(declared, &mut around);
             let site = self.plan_site(declared, (version.digest(), self.runs(version)), dropped)?;
             around.before.extend(site);
             let activation = self.plan_version(version, &around, (&schemas, &rules.new))?;
             self.steps.extend(around.before);
-            self.steps.extend(activation);
+            match leading.take() {
+                Some(_) => self.leading.extend(activation),
+                None => self.steps.extend(activation),
+            }
             self.steps.extend(around.after);
             outdated.remove(&*declared.name);
             self.steps.extend(rules.steps(&outdated));
@@ -142,8 +151,9 @@ impl<'a> Planner<'a> {
 
     /// Notes whether the confirmation allows a report's findings, and returns them as JSON.
     fn judge(&mut self, report: &Report) -> String {
-        self.is_incompatible |= report.has(Severity::Misreads)
-            || (report.has(Severity::Breaks) && !self.confirmation.allow_breaking);
+        let may_break = self.confirmation.allow_breaking || self.is_rollback;
+        self.is_incompatible |=
+            report.has(Severity::Misreads) || (report.has(Severity::Breaks) && !may_break);
         serde_json::to_string(report).expect("a report has only texts")
     }
 
@@ -186,8 +196,12 @@ impl<'a> Planner<'a> {
                 && self.migration_of(name).is_none(),
         };
         self.plan.versions.push(checked);
-        let options =
+        let mut options =
             (self.confirmation.options).skipping_invariants(self.confirmation.skip_invariants);
+        if self.is_rollback {
+            options.reverts = true;
+            self.check_way_back(version);
+        }
         let activation = MigrationChange::activate(version.digest(), true, options);
         Ok(Some(Step::Migration(activation)))
     }
@@ -232,6 +246,7 @@ impl<'a> Planner<'a> {
                 late.push((name.clone(), value.clone(), secret));
             }
         }
+        let mut misread = BTreeSet::new();
         for (name, set) in &stored {
             if dropped.contains(&Item::Setting(plugin.clone(), name.clone())) {
                 around.settings.insert(name.clone());
@@ -243,6 +258,7 @@ impl<'a> Planner<'a> {
             let ty = set.ty()?;
             if next.is_some_and(|next| !next.ty.reads(&set.value, &ty)) {
                 around.is_misread = true;
+                misread.insert(name);
                 if early.iter().all(|it| it.0 != *name) {
                     early.push((name.clone(), SettingValue::Default, false));
                     self.plan.warnings.push(format!(
@@ -252,6 +268,8 @@ impl<'a> Planner<'a> {
                 }
             }
         }
+        // Before its activation, a rollback changes only what would refuse that.
+        early.retain(|it| !self.is_rollback || misread.contains(&it.0));
         (around.before, around.after) = (set(plugin, early), set(plugin, late));
         Ok(around)
     }

@@ -24,7 +24,7 @@ use crate::common::{Log, Rig, component, engine};
 #[derive(Clone, Default)]
 pub(super) struct App {
     pub(super) declared: Application,
-    components: Vec<Vec<u8>>,
+    pub(super) components: Vec<Vec<u8>>,
 }
 
 impl App {
@@ -68,12 +68,12 @@ impl App {
         self
     }
 
-    fn with_user(mut self, name: &str, secret: u8) -> Self {
+    pub(super) fn with_user(mut self, name: &str, secret: u8) -> Self {
         self.declared.users.insert(name.into(), [secret; 32]);
         self
     }
 
-    fn with_endpoint(mut self, name: &str, plugin: &str) -> Self {
+    pub(super) fn with_endpoint(mut self, name: &str, plugin: &str) -> Self {
         let mut endpoint = Endpoint::new(name, vec!["https://example.org".into()]);
         endpoint.plugins.insert(plugin.into());
         self.declared
@@ -96,7 +96,7 @@ impl App {
             .unwrap()
     }
 
-    fn lines(&self, cluster: &Cluster) -> Vec<String> {
+    pub(super) fn lines(&self, cluster: &Cluster) -> Vec<String> {
         let changes = self.plan(cluster).changes.into_iter();
         changes
             .map(|it| format!("{} {}", it.action.as_str(), it.item))
@@ -166,7 +166,7 @@ pub(crate) fn command(deployment: Deployment) -> Command {
     }
 }
 
-fn allow(cluster: &mut Cluster, rule: &str) {
+pub(super) fn allow(cluster: &mut Cluster, rule: &str) {
     let (principal, change) = (
         "ci".into(),
         PolicyChange::Allow(vec![rule.parse().unwrap()]),
@@ -174,16 +174,16 @@ fn allow(cluster: &mut Cluster, rule: &str) {
     cluster.one(Command::Policy { principal, change }).unwrap();
 }
 
-fn policy(cluster: &Cluster) -> Policy {
+pub(super) fn policy(cluster: &Cluster) -> Policy {
     Policy::clone(cluster.rig.machine.views().latest().policy())
 }
 
-fn rules(cluster: &Cluster) -> String {
+pub(super) fn rules(cluster: &Cluster) -> String {
     let lines: Vec<_> = policy(cluster).lines().map(|it| it.to_string()).collect();
     lines.join("; ")
 }
 
-fn tariff(version: &str) -> Vec<u8> {
+pub(super) fn tariff(version: &str) -> Vec<u8> {
     component(&format!("tests/fixtures/tariff{version}"))
 }
 

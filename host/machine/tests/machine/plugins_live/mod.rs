@@ -22,6 +22,7 @@ mod outbox;
 mod quotas;
 mod relations;
 mod request_ids;
+mod rollbacks;
 mod schedules;
 mod schemas;
 mod shared_buffer;

@@ -10,11 +10,11 @@ const RULES: &str = "test write /; test admin";
 
 const HOUR_NS: u64 = 3_600_000_000_000;
 
-/// A site with the page `/index.html` and the script `/NAME.js`, which both have the name as their content.
+/// A site with the page `/index.html` and the immutable script `/NAME.js`, which both have the name as their content.
 pub(crate) fn site(name: &str) -> Site {
     let file = |content_type: &str| File {
         content_type: content_type.into(),
-        is_immutable: false,
+        is_immutable: content_type != "text/html",
         plain: Content {
             bytes: name.len() as u64,
             pieces: vec![digest(name.as_bytes())],
@@ -47,7 +47,7 @@ fn app(cluster: &mut Cluster, component: Vec<u8>, name: &str) -> App {
 }
 
 /// The content of the page, and the scripts that are served.
-fn served(cluster: &Cluster) -> String {
+pub(super) fn served(cluster: &Cluster) -> String {
     let view = cluster.rig.machine.views().latest();
     let Some(site) = view
         .sites()
@@ -76,7 +76,7 @@ fn served(cluster: &Cluster) -> String {
 }
 
 /// Lets time pass and sweeps if that is due. Returns the names whose pieces are stored.
-fn stored_after(cluster: &mut Cluster, hours: u64) -> String {
+pub(super) fn stored_after(cluster: &mut Cluster, hours: u64) -> String {
     cluster.time += hours * HOUR_NS;
     let due = cluster
         .rig

@@ -1,4 +1,4 @@
-//! Each kind of step of a deploy, one that is outdated, and those that end at a rejection or at a migration.
+//! Each kind of step of a deploy, one that is outdated, and those that end at a rejection or at a migration. Then a rollback.
 
 use hostd_protocol::deploy::{Deployment, Item, Step};
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
@@ -8,7 +8,7 @@ use hostd_protocol::site::{Publication, SiteChange};
 use hostd_protocol::{Outcome, PluginChange, PolicyChange, RejectionCode};
 
 use super::Recorder;
-use crate::common::component;
+use crate::common::{call, component};
 use crate::plugins_live::cluster::{digest, upload};
 use crate::plugins_live::deploys::command;
 use crate::plugins_live::settings::set;
@@ -88,4 +88,44 @@ pub(super) fn record(log: &mut Recorder) {
     log.work();
     log.remove("tariff", true);
     log.one(sites::command(SiteChange::Sweep));
+    roll_back(log);
+}
+
+/// A deploy that is remembered, and its rollback, whose last steps wait while an index is filled.
+fn roll_back(log: &mut Recorder) {
+    log.remove("members", true);
+    let members = |log: &mut Recorder, fixture, run, name| {
+        let items = [Item::Plugin("members".into()), Item::Site("members".into())];
+        let site = Publication {
+            plugin: "members".into(),
+            component: digest(&component(&format!("tests/fixtures/{fixture}"))),
+            site: Some(sites::site(name)),
+        };
+        vec![
+            Step::Remember(run, items.clone().into()),
+            Step::Record(run, items.into()),
+            Step::Site(Box::new(site)),
+            activate(log, fixture),
+        ]
+    };
+    log.batch(["a", "b"].map(sites::upload).into());
+    let good = members(log, "members", 8, "a");
+    deploy_now(log, &good);
+    log.one(call("members.member 1 A bo@x owner"));
+    let bad = members(log, "members-loose", 9, "b");
+    deploy_now(log, &bad);
+    log.work();
+    let mut options = UpgradeOptions::default();
+    options.reverts = true;
+    let earlier = digest(&component("tests/fixtures/members"));
+    let revert = Step::Migration(MigrationChange::activate(earlier, true, options));
+    deploy_now(log, &[revert, good[2].clone(), Step::TakenBack(10)]);
+    log.work();
+    log.one(sites::command(SiteChange::Sweep));
+    log.remove("members", true);
+}
+
+/// Tries counts of changes until the steps are not outdated.
+fn deploy_now(log: &mut Recorder, steps: &[Step]) {
+    assert!((10..40).any(|count| deploy(log, count, steps.to_vec()).is_ok()));
 }

@@ -1,0 +1,232 @@
+//! Keeps the histories of applications, and applies the rest of a rollback in the command in which its migration takes over.
+
+use std::collections::BTreeSet;
+
+use hostd_protocol::cluster_version::VERSION_STEPS;
+use hostd_protocol::deploy::{Item, Step};
+use hostd_protocol::site::Digest;
+
+use super::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, plugin_of};
+use super::records;
+use crate::Fault;
+use crate::machine::Machine;
+use crate::plugins::catalogue::Catalogue;
+use crate::sandbox::Event;
+use crate::sites;
+use crate::time::Moment;
+
+impl Machine {
+    /// Remembers the values of the items that a run is about to change. If an item is remembered already, that value stays.
+    pub(super) fn remember(
+        &mut self,
+        moment: &Moment<'_>,
+        (application, principal): (&str, &str),
+        (run, changed): (u64, &BTreeSet<Item>),
+    ) -> Result<(), Fault> {
+        // Nothing comes before the first deploy.
+        let Some(record) = records(&self.state.layers)?.remove(application) else {
+            return Ok(());
+        };
+        let mut history = History::of(&self.state.layers, application)?;
+        let open = (history.deploys).pop_if(|it| !it.is_finished || it.run == run);
+        if open.is_none() && record.run == run {
+            // The first deploy goes on after a migration.
+            return Ok(());
+        }
+        let mut deploy = open.unwrap_or_else(|| PastDeploy {
+            run,
+            principal: String::new(),
+            time: moment.now,
+            began: moment.now,
+            is_finished: false,
+            was_open: self.state.policy.rules.is_empty(),
+            items: record.items,
+            values: [].into(),
+        });
+        (deploy.run, deploy.principal, deploy.time) = (run, principal.to_owned(), moment.now);
+        for item in changed {
+            let value = Values::of(&self.state).get(item)?;
+            deploy.values.entry(item.clone()).or_insert(value);
+        }
+        history.deploys.push(deploy);
+        history.waiting = None;
+        history.save(&mut self.state.layers, application, moment.revision);
+        Ok(())
+    }
+
+    /// Closes the last deploy, so that the next one is taken back separately. Drops it if all is as before it.
+    pub(super) fn finish_deploy(
+        &mut self,
+        moment: &Moment<'_>,
+        application: &str,
+    ) -> Result<(), Fault> {
+        let mut history = History::of(&self.state.layers, application)?;
+        let sites_before = history.sites(&self.state.catalogue);
+        let Some(mut deploy) = history.deploys.pop_if(|it| !it.is_finished) else {
+            return Ok(());
+        };
+        deploy.is_finished = true;
+        for (item, before) in std::mem::take(&mut deploy.values) {
+            // The value of a user does not show a new secret.
+            if matches!(item, Item::User(_)) || Values::of(&self.state).get(&item)? != before {
+                deploy.values.insert(item, before);
+            }
+        }
+        let record = records(&self.state.layers)?.remove(application);
+        if !deploy.values.is_empty() || record.is_some_and(|it| it.items != deploy.items) {
+            history.deploys.push(deploy);
+        }
+        let excess = history.deploys.len().saturating_sub(DEPLOYS_MAX);
+        history.deploys.drain(..excess);
+        history.save(&mut self.state.layers, application, moment.revision);
+        if history.sites(&self.state.catalogue) != sites_before {
+            sites::sweep_soon(&mut self.state.layers, moment)?;
+        }
+        Ok(())
+    }
+
+    /// Drops the last deploy, which this run has taken back, and withdraws its pages.
+    #[hostd_planted::site("rollback-twice")]
+    pub(super) fn drop_deploy(
+        &mut self,
+        moment: &Moment<'_>,
+        application: &str,
+        run: u64,
+    ) -> Result<(), Fault> {
+        let layers = &mut self.state.layers;
+        let mut history = History::of(layers, application)?;
+        if let Some(deploy) = history.deploys.pop() {
+            for item in deploy.values.keys() {
+                if let Item::Site(plugin) = item {
+                    sites::withdraw(layers, moment, plugin, deploy.began)?;
+                }
+            }
+        }
+        (history.rolled_back, history.waiting) = (run, None);
+        history.save(layers, application, moment.revision);
+        Ok(())
+    }
+
+    /// Keeps the rest of a rollback until the migration of a plugin ends.
+    pub(super) fn defer_steps(
+        &mut self,
+        moment: &Moment<'_>,
+        (application, principal): (&str, &str),
+        (plugin, component): (String, Digest),
+        steps: &[Step],
+    ) -> Result<(), Fault> {
+        let mut history = History::of(&self.state.layers, application)?;
+        if let Some(deploy) = history.deploys.last() {
+            history.waiting = Some(Waiting {
+                fingerprint: deploy.fingerprint(&self.state, &plugin)?,
+                plugin,
+                component,
+                principal: principal.to_owned(),
+                steps: steps.to_vec(),
+            });
+            history.save(&mut self.state.layers, application, moment.revision);
+        }
+        Ok(())
+    }
+
+    /// Runs at the end of a command that has changed the catalogue, which was `before`.
+    pub(crate) fn review_deploys(
+        &mut self,
+        moment: &Moment<'_>,
+        before: &Catalogue,
+        events: &mut Vec<Event>,
+    ) -> Result<(), Fault> {
+        // Calls change the catalogue too, when they empty a database. These must not pay for reading the histories.
+        let is_same = before.records().all(|(name, old)| {
+            let new = self.state.catalogue.record(name);
+            new.is_some_and(|new| new.active == old.active && new.failed == old.failed)
+        });
+        if is_same || self.cluster_version() < VERSION_STEPS {
+            return Ok(());
+        }
+        for application in records(&self.state.layers)?.keys() {
+            self.forget_purged(moment, application, before)?;
+            self.resume_rollback(moment, application, events)?;
+            // A deploy that ends with a migration has no later command.
+            let history = History::of(&self.state.layers, application)?;
+            if let Some(deploy) = history.deploys.last()
+                && !deploy.is_finished
+                && deploy.is_in_force(&self.state)?
+            {
+                self.finish_deploy(moment, application)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the remembered values of the plugins that the command has purged.
+    fn forget_purged(
+        &mut self,
+        moment: &Moment<'_>,
+        application: &str,
+        before: &Catalogue,
+    ) -> Result<(), Fault> {
+        let mut history = History::of(&self.state.layers, application)?;
+        let is_purged = |name: &String| {
+            before.record(name).is_some() && self.state.catalogue.record(name).is_none()
+        };
+        let values = history.deploys.iter_mut().map(|it| &mut it.values);
+        let purged = values
+            .flat_map(|it| it.extract_if(.., |item, _| plugin_of(item).is_some_and(is_purged)));
+        if purged.count() > 0 {
+            history.waiting = None;
+            history.save(&mut self.state.layers, application, moment.revision);
+        }
+        Ok(())
+    }
+
+    /// Applies the waiting steps if their migration has taken over. Drops them if it has failed, or if they are outdated.
+    #[hostd_planted::site("rollback-in-two-steps")]
+    fn resume_rollback(
+        &mut self,
+        moment: &Moment<'_>,
+        application: &str,
+        events: &mut Vec<Event>,
+    ) -> Result<(), Fault> {
+        let state = &mut self.state;
+        let mut history = History::of(&state.layers, application)?;
+        let Some(waiting) = history.waiting.take() else {
+            return Ok(());
+        };
+        let record = state.catalogue.record(&waiting.plugin);
+        let moving = record.and_then(|it| state.migrations.get(&it.id));
+        if moving.is_some_and(|it| it.row.to == waiting.component) {
+            return Ok(());
+        }
+        let has_taken_over = record.is_some_and(|it| it.active == Some(waiting.component));
+        history.save(&mut state.layers, application, moment.revision);
+        if let Some(deploy) = history.deploys.last()
+            && has_taken_over
+            && deploy.fingerprint(state, &waiting.plugin)? == waiting.fingerprint
+        {
+            let by = (application, &*waiting.principal);
+            // After a rejection the deploy stays in the history, and the next rollback finishes this one.
+            if let Err(rejection) = self.apply_steps(moment, by, &waiting.steps, events)?
+                && !self.is_replay
+            {
+                let reason = rejection.message;
+                tracing::warn!(
+                    application,
+                    reason,
+                    "a rollback stopped after its migration"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The digests of the sites to which the rollbacks of all applications can return.
+    pub(crate) fn remembered_sites(&self) -> Result<BTreeSet<Digest>, Fault> {
+        let mut sites = BTreeSet::new();
+        for application in records(&self.state.layers)?.keys() {
+            sites
+                .extend(History::of(&self.state.layers, application)?.sites(&self.state.catalogue));
+        }
+        Ok(sites)
+    }
+}
