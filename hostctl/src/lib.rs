@@ -78,6 +78,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Log(command) => log::run(&global, command),
         Command::Plugin(command) => plugin::run(&global, command),
         Command::Deploy(arguments) => deploy::run(&global, &arguments),
+        Command::Rollback(arguments) => deploy::rollback::run(&global, arguments),
         Command::Completion { shell } => completion(&global, shell),
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)

@@ -105,6 +105,8 @@ kept against differences, and a difference table plugin key kind here there.")]
     Plugin(plugin::Command),
     /// Give the cluster the plugins, rules and endpoints that app.toml declares
     Deploy(deploy::Deploy),
+    /// Take back the last deploy: its plugins, settings, rules, endpoints and pages
+    Rollback(deploy::rollback::Rollback),
     /// Print the log, and rebuild earlier states
     #[command(subcommand)]
     Log(log::Command),

@@ -1,20 +1,23 @@
 //! `hostctl deploy`: builds what `app.toml` declares, shows the cluster's plan, asks, and applies it.
 //!
 //! A node makes the plan and orders its steps. `build` reads the project, `site` its pages, `review` decides whether the plan
-//! may be applied, and `print` shows it.
+//! may be applied, and `print` shows it. `rollback` takes a deploy back.
 
 mod build;
 mod print;
 mod review;
+pub(crate) mod rollback;
 mod site;
 
 use std::path::PathBuf;
 
 use hostd_app::{App, AppFile, FILE};
 use hostd_client::Client;
+use hostd_protocol::Activated;
 use hostd_protocol::deploy::{Action, Confirmation, Item, Plan};
 
 use self::build::Built;
+use self::print::Target;
 use self::review::Review;
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -80,7 +83,8 @@ impl Deploy {
         built: &Built,
     ) -> Result<(), Exit> {
         let review = Review::of(global, client, (app, built), self.consent).await?;
-        let (plan, page) = (&review.plan, print::page(app, &review));
+        let target = Target::of(app);
+        let (plan, page) = (&review.plan, print::page(target, &review));
         match global.output {
             Format::Text => page.print()?,
             // The operator must see the plan before the question.
@@ -92,32 +96,21 @@ impl Deploy {
             Ok(()) if plan.is_empty() => ("unchanged", Ok(())),
             Ok(()) if self.dry_run => ("planned", Ok(())),
             Ok(()) => {
-                self.confirm(app).await?;
+                if !self.yes {
+                    ask(&format!("This deploys {}.", target.name()), "deploy").await?;
+                }
                 let done = self.apply(client, built, plan).await;
                 (if done.is_ok() { "deployed" } else { "failed" }, done)
             }
         };
         let printed = match global.output {
-            Format::Json => output::json(&print::json(app, &review, result)),
+            Format::Json => output::json(&print::json(target, &review, result)),
             Format::Text if result == "deployed" => {
-                output::line(&format!("deployed: {}", print::name(app)))
+                output::line(&format!("deployed: {}", target.name()))
             }
             Format::Text => Ok(()),
         };
         done.and(printed.map_err(Exit::Io))
-    }
-
-    async fn confirm(&self, app: &App) -> Result<(), Exit> {
-        if self.yes {
-            return Ok(());
-        }
-        match confirm::ask(&format!("This deploys {}.", print::name(app))).await? {
-            Some(true) => Ok(()),
-            Some(false) => Err(Exit::Failed("nothing was changed".into())),
-            None => Err(Exit::Usage(
-                "there is no terminal to ask on, so nothing was changed; add --yes to deploy, or --dry-run to only see the plan".into(),
-            )),
-        }
     }
 
     async fn apply(&self, client: &Client, built: &Built, plan: &Plan) -> Result<(), Exit> {
@@ -132,17 +125,7 @@ impl Deploy {
                 .upload(component, |bytes| bar.set_position(bytes))
                 .await?;
         }
-        let options = self.consent.options_with_tables();
-        let confirmation = Confirmation {
-            run: getrandom::u64()
-                .map_err(|error| Exit::Io(error.into()))?
-                .max(1),
-            last_run: plan.last_run,
-            changes: plan.changes.clone(),
-            allow_breaking: self.consent.allow_breaking,
-            options,
-            skip_invariants: options.skip_invariants,
-        };
+        let confirmation = confirmation(plan, self.consent)?;
         let kept = client.kept_rows().await.unwrap_or_default();
         let fuel = limits::raised_fuel(client).await;
         let mut has_begun = false;
@@ -167,21 +150,7 @@ impl Deploy {
                 }
             };
             has_begun = true;
-            output::note(&format!(
-                "migrating the state of {} to {}",
-                migrating.plugin, migrating.version
-            ));
-            let mut versions = plan.versions.iter();
-            let version = versions.find(|it| it.description.name == migrating.plugin);
-            // If the version has not taken over, the next answer says why.
-            let _ = activate::follow(
-                client,
-                &migrating,
-                version.map(|it| it.digest).unwrap_or_default(),
-            )
-            .await;
-            let report = report::fetch(client, &migrating.plugin).await;
-            report.inspect(|it| report::page(it).note());
+            wait_for(client, plan, &migrating).await;
         }
         activate::warn_of_discarded(client, kept).await;
         let mut changes = plan.changes.iter();
@@ -196,6 +165,47 @@ impl Deploy {
         }
         Ok(())
     }
+}
+
+/// Asks the operator. `verb` says what `--yes` would do.
+async fn ask(question: &str, verb: &str) -> Result<(), Exit> {
+    match confirm::ask(question).await? {
+        Some(true) => Ok(()),
+        Some(false) => Err(Exit::Failed("nothing was changed".into())),
+        None => Err(Exit::Usage(format!(
+            "there is no terminal to ask on, so nothing was changed; add --yes to {verb}, or --dry-run to only see the plan"
+        ))),
+    }
+}
+
+/// The confirmation of a plan, for a new run.
+fn confirmation(plan: &Plan, consent: Consent) -> Result<Confirmation, Exit> {
+    let options = consent.options_with_tables();
+    Ok(Confirmation {
+        run: getrandom::u64()
+            .map_err(|error| Exit::Io(error.into()))?
+            .max(1),
+        last_run: plan.last_run,
+        changes: plan.changes.clone(),
+        allow_breaking: consent.allow_breaking,
+        options,
+        skip_invariants: options.skip_invariants,
+    })
+}
+
+/// Waits for the end of a migration, and shows its report.
+async fn wait_for(client: &Client, plan: &Plan, migrating: &Activated) {
+    output::note(&format!(
+        "migrating the state of {} to {}",
+        migrating.plugin, migrating.version
+    ));
+    let mut versions = plan.versions.iter();
+    let version = versions.find(|it| it.description.name == migrating.plugin);
+    let digest = version.map(|it| it.digest).unwrap_or_default();
+    // If the version has not taken over, the next answer says why.
+    let _ = activate::follow(client, migrating, digest).await;
+    let report = report::fetch(client, &migrating.plugin).await;
+    report.inspect(|it| report::page(it).note());
 }
 
 /// Whether a node has refused the deploy before it logged a step.

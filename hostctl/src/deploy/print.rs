@@ -15,15 +15,34 @@ const SHOWN_CHARS_MAX: usize = 60;
 
 const SECRET: &str = "(secret)";
 
-/// The application with its environment.
-pub(super) fn name(app: &App) -> String {
-    match &app.environment {
-        Some(environment) => format!("{} ({environment})", app.name),
-        None => app.name.clone(),
+/// The application that a plan is for.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    pub(super) application: &'a str,
+    pub(super) environment: Option<&'a str>,
+    /// What its file declares; `None` for a rollback.
+    pub(super) declared: Option<&'a App>,
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn of(app: &'a App) -> Self {
+        Self {
+            application: &app.name,
+            environment: app.environment.as_deref(),
+            declared: Some(app),
+        }
+    }
+
+    /// The application with its environment.
+    pub(super) fn name(self) -> String {
+        match self.environment {
+            Some(environment) => format!("{} ({environment})", self.application),
+            None => self.application.to_owned(),
+        }
     }
 }
 
-pub(super) fn page(app: &App, review: &Review) -> Page {
+pub(super) fn page(app: Target<'_>, review: &Review) -> Page {
     let (plan, mut page) = (&review.plan, Page::default());
     for change in &plan.changes {
         let sign = match change.action {
@@ -69,18 +88,20 @@ pub(super) fn page(app: &App, review: &Review) -> Page {
     }
     let count = |action| plan.changes.iter().filter(|it| it.action == action).count();
     let [added, changed, removed] = [Action::Add, Action::Change, Action::Remove].map(count);
-    page.line(&if plan.is_empty() && plan.problems.is_empty() {
-        format!("{} is up to date", name(app))
-    } else {
-        format!(
-            "{}: {added} to add, {changed} to change, {removed} to remove",
-            name(app)
-        )
-    });
+    page.line(
+        &if app.declared.is_some() && plan.is_empty() && plan.problems.is_empty() {
+            format!("{} is up to date", app.name())
+        } else {
+            format!(
+                "{}: {added} to add, {changed} to change, {removed} to remove",
+                app.name()
+            )
+        },
+    );
     page
 }
 
-pub(super) fn json(app: &App, review: &Review, result: &str) -> Value {
+pub(super) fn json(app: Target<'_>, review: &Review, result: &str) -> Value {
     let changes = review.plan.changes.iter().map(|change| {
         let (kind, name) = change.item.words();
         let [before, after] = [&change.before, &change.after].map(|it| it.as_ref().and_then(text));
@@ -97,7 +118,7 @@ pub(super) fn json(app: &App, review: &Review, result: &str) -> Value {
         })
     });
     json!({
-        "result": result, "application": app.name, "environment": app.environment,
+        "result": result, "application": app.application, "environment": app.environment,
         "changes": changes.collect::<Vec<_>>(), "versions": versions.collect::<Vec<_>>(),
         "findings": review.others.findings, "problems": review.plan.problems, "warnings": review.plan.warnings,
     })
@@ -113,7 +134,7 @@ fn text(value: &Shown) -> Option<&str> {
 }
 
 /// The options in which an endpoint differs from the cluster's, or from the defaults.
-fn differences(app: &App, change: &Change) -> Vec<String> {
+fn differences(app: Target<'_>, change: &Change) -> Vec<String> {
     let (Item::Endpoint(name), Some(Shown::Endpoint(new))) = (&change.item, &change.after) else {
         return Vec::new();
     };
@@ -122,8 +143,11 @@ fn differences(app: &App, change: &Change) -> Vec<String> {
     } else {
         settings::beyond_defaults(&new.0, &new.1)
     };
-    let mut declared = app.endpoints.iter();
-    let is_hidden = declared.any(|it| it.name == *name && it.has_hidden_url());
+    // Without the file, any URL may have come from a secret.
+    let is_hidden = app.declared.is_none_or(|app| {
+        let mut declared = app.endpoints.iter();
+        declared.any(|it| it.name == *name && it.has_hidden_url())
+    });
     let urls = new.0.urls.join(", ");
     let urls = if is_hidden { SECRET } else { &urls };
     for line in lines.iter_mut().filter(|it| it.starts_with("url: ")) {

@@ -57,12 +57,7 @@ impl Review {
         let mut plan = client.plan_deploy(application).await?;
         drop(progress);
         check_names((app, built), &plugins, &plan)?;
-        let mut others = report(&plan.broken_calls)?;
-        for change in &plan.changes {
-            if let (Action::Remove, Item::Plugin(name)) = (change.action, &change.item) {
-                remove::check_outbox(client, name, &mut others).await?;
-            }
-        }
+        let others = check_others(client, &plan).await?;
         let mut versions = Vec::new();
         for version in &plan.versions {
             let name = &version.description.name;
@@ -89,6 +84,16 @@ impl Review {
             plan,
             versions,
             others,
+        })
+    }
+
+    /// The versions of a rollback are not tried, because hostctl does not have their components.
+    pub(super) async fn of_rollback(client: &Client, plan: Plan) -> Result<Self, Exit> {
+        let versions = plan.versions.iter().map(|it| Checked::of(it, None));
+        Ok(Self {
+            versions: versions.collect::<Result<_, _>>()?,
+            others: check_others(client, &plan).await?,
+            plan,
         })
     }
 
@@ -175,6 +180,17 @@ impl Checked {
             ))),
         }
     }
+}
+
+/// What the new rules and the removed plugins of a plan break.
+async fn check_others(client: &Client, plan: &Plan) -> Result<Report, Exit> {
+    let mut others = report(&plan.broken_calls)?;
+    for change in &plan.changes {
+        if let (Action::Remove, Item::Plugin(name)) = (change.action, &change.item) {
+            remove::check_outbox(client, name, &mut others).await?;
+        }
+    }
+    Ok(others)
 }
 
 /// The first request of a deploy needs only the right `observe`, so its refusal advises too little.

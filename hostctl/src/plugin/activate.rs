@@ -81,6 +81,8 @@ pub(super) struct Activation {
     pub(super) replace: bool,
     /// Do not wait for the end of a migration.
     pub(super) no_wait: bool,
+    /// It is an earlier version, so the migration steps that it lacks are taken back.
+    pub(super) reverts: bool,
     pub(super) consent: Consent,
     /// The version of the plugin's state, if this version of the plugin is not written for it.
     pub(super) foreign_state: Option<u32>,
@@ -90,6 +92,7 @@ pub(super) async fn install(global: &Global, install: Install) -> Result<(), Exi
     let how = Activation {
         replace: false,
         no_wait: false,
+        reverts: false,
         consent: install.consent,
         foreign_state: None,
     };
@@ -112,6 +115,7 @@ pub(super) async fn upgrade(global: &Global, upgrade: Upgrade) -> Result<(), Exi
     let how = Activation {
         replace: true,
         no_wait: upgrade.no_wait,
+        reverts: false,
         consent: upgrade.consent,
         foreign_state: None,
     };
@@ -229,6 +233,7 @@ pub(super) async fn activate(
         return Err(refused);
     }
     let mut options = how.consent.options(checked.as_ref());
+    options.reverts = how.reverts;
     if options.check_renames {
         // An older cluster takes no options, and nobody has asked for this one.
         let engine = client.node_status().await?.engine;

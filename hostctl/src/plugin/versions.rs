@@ -1,6 +1,11 @@
 //! `hostctl plugin rollback`, `cancel` and `forget`: go back to an earlier version, stay with the running one, or delete one.
 
+use std::collections::BTreeSet;
+
 use hostd_client::Client;
+use hostd_protocol::cluster_version::VERSION_STEPS;
+use hostd_protocol::deploy::{Action, Item};
+use hostd_protocol::rollback::Subject;
 use hostd_protocol::{PluginChange, PluginInfo, hex};
 use serde_json::json;
 
@@ -22,7 +27,8 @@ The state stays as it is. So a version is refused that cannot read it, such as t
 back is then a snapshot from before the upgrade (`hostctl snapshot`). The version is checked as in an upgrade: \
 if it lacks a command that callers may use by now, it needs --allow-breaking.
 
-A version comes back with the pages that it had last. During a migration, a rollback cancels that.")]
+A version comes back with the pages that it had last. During a migration, a rollback cancels that. Access rules, settings \
+and endpoints stay: `hostctl rollback` takes back a whole deploy.")]
 pub(crate) struct Rollback {
     /// Name of the plugin
     name: String,
@@ -46,7 +52,9 @@ pub(super) async fn rollback(
         let site = client.roll_back_pages(&plugin.name).await?;
         let json = json!({"result": "rolled back", "plugin": plugin.name, "site": site});
         let text = format!("rolled back: the site of {} has {site}", plugin.name);
-        return Ok(output::result(global.output, &json, &text)?);
+        output::result(global.output, &json, &text)?;
+        note_what_stays(client, &plugin.name).await;
+        return Ok(());
     }
     let to = rollback
         .to
@@ -55,7 +63,9 @@ pub(super) async fn rollback(
         .transpose()?;
     let running = plugin.digest.as_deref().map(digest).transpose()?;
     if plugin.migration.is_some() && (to.is_none() || to == running) {
-        return cancel_migration(global, client, &plugin).await;
+        cancel_migration(global, client, &plugin).await?;
+        note_what_stays(client, &plugin.name).await;
+        return Ok(());
     }
     let target = if let Some(to) = to {
         to
@@ -73,13 +83,39 @@ pub(super) async fn rollback(
     let mut kept = plugin.versions.iter();
     let is_older =
         kept.any(|it| it.digest == hex(&target) && it.state_version < plugin.state_version);
+    let engine = client.node_status().await?.engine;
     let how = Activation {
         replace: true,
         no_wait: false,
+        reverts: engine.is_some_and(|it| it.rules >= VERSION_STEPS),
         consent: rollback.consent,
         foreign_state: (is_older && plugin.keys > 0).then_some(plugin.state_version),
     };
-    activate(global, client, target, how).await
+    activate(global, client, target, how).await?;
+    note_what_stays(client, &plugin.name).await;
+    Ok(())
+}
+
+/// After the rollback of one plugin, says what else the last deploy of its application has changed.
+async fn note_what_stays(client: &Client, plugin: &str) {
+    let Ok(rest) = client.plan_rollback(Subject::Plugin(plugin.into())).await else {
+        return;
+    };
+    let kinds = rest.plan.changes.iter().filter_map(|it| match it.item {
+        _ if matches!(it.action, Action::Adopt | Action::Release) => None,
+        Item::Rule(_) => Some("access rules"),
+        Item::Setting(..) => Some("settings"),
+        Item::Limit(..) => Some("limits"),
+        Item::Endpoint(_) => Some("endpoints"),
+        _ => None,
+    });
+    let kinds = Vec::from_iter(kinds.collect::<BTreeSet<_>>()).join(" and ");
+    if !kinds.is_empty() {
+        let name = rest.application;
+        output::note(&format!(
+            "note: the last deploy of {name} also changed {kinds}, and these stay; `hostctl rollback {name}` takes back all of it"
+        ));
+    }
 }
 
 #[derive(Debug, clap::Args)]

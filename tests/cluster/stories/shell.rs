@@ -216,6 +216,7 @@ const USES: &str = "
     plugin check ticket.wasm
     plugin world wit
     deploy app --yes
+    !rollback app --yes
     bench ticket --count 10
     plugin remove ticket
     log show

@@ -163,6 +163,96 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
     });
 }
 
+#[test]
+fn a_rollback_takes_back_the_plugin_the_rules_and_the_pages_of_a_deploy() {
+    story_with(&["ticket"], 0, |cluster| {
+        let site = &start(cluster, 1)?[0];
+        let (hostctl, project) = (cluster.hostctl(), cluster.directory().join("project"));
+        let declare = |fixture: &str, command: &str| {
+            let file = format!(
+                "name = 'club'\nrules = ['default call members.{command}']\nplugins.members.path = '{}'\nsite.path = 'pages'\n\
+                 endpoints.mail = {{ url.file = 'url', plugin = 'members' }}",
+                Artifacts::locate()?.plugin(fixture)?.display()
+            );
+            write(
+                &project,
+                "/url",
+                &format!("http://127.0.0.1:1/hunter2-{command}"),
+            )?;
+            write(&project, "/pages/index.html", fixture)?;
+            write(&project, "/app.toml", &file)?;
+            hostctl.ok([
+                "deploy",
+                &project.to_string_lossy(),
+                "--yes",
+                "--allow-breaking",
+            ])
+        };
+        let visit = || {
+            let json = [("Content-Type", "application/json")];
+            let found = ask(
+                site,
+                "POST",
+                "/v1/call/members/find",
+                &json,
+                br#"["A", "bo@x"]"#,
+            )?;
+            Ok::<_, anyhow::Error>((found.status, get(site, "/")?.text()))
+        };
+        declare("members", "find")?;
+        hostctl.call(&["member", "1", "A", "bo@x", "owner"])?;
+        let first = hostctl.run(["rollback", "--yes"])?;
+        ensure!(
+            first.code == Some(4) && first.stderr.contains("but not the first"),
+            "{first:?}"
+        );
+
+        let mistakes = [
+            "/robots.txt",
+            "/customers.csv",
+            "/assets/report-20270104.csv",
+        ];
+        for path in mistakes.into_iter().chain([NEW]) {
+            write(&project, &format!("/pages{path}"), "bad")?;
+        }
+        for is_by_hand_first in [false, true] {
+            declare("members-loose", "starting")?;
+            let plan = hostctl.ok(["rollback", "--dry-run"])?;
+            for line in [
+                " by admin:\n~ plugin members: 1.0.0",
+                "+ rule default call members.find",
+                "~ endpoint mail",
+                "~ site members",
+            ] {
+                ensure!(plan.contains(line) && !plan.contains("hunter2"), "{plan}");
+            }
+            hostctl.run(["rollback"])?.refused(2, "usage")?;
+            ensure!(visit()? == (403, "members-loose".into()), "{:?}", visit()?);
+            if is_by_hand_first {
+                let told = hostctl.run(["plugin", "rollback", "members", "--allow-breaking"])?;
+                let note = "also changed access rules and endpoints, and these stay; `hostctl rollback club`";
+                ensure!(
+                    told.code == Some(0) && told.stderr.contains(note),
+                    "{told:?}"
+                );
+                ensure!(get(site, mistakes[0])?.status == 404);
+            }
+            let done = hostctl.run(["rollback", "club", "--yes", "-o", "json"])?;
+            ensure!(
+                done.stdout.contains(r#""result":"rolled back""#)
+                    && !done.stdout.contains("hunter2"),
+                "{done:?}"
+            );
+            ensure!(visit()? == (200, "members".into()), "{:?}", visit()?);
+            for path in mistakes {
+                ensure!(get(site, path)?.status == 404, "{path} is still served");
+            }
+            ensure!(get(site, NEW)?.text() == "bad");
+        }
+        Ok(())
+    });
+}
+
 fn files_are_served(site: &str, script: &str) -> Result<()> {
     let page = send(site, 200, "GET /users/ann.b?c", &[("Accept", "text/html")])?;
     ensure!(page.text() == "first" && page.header("cache-control") == Some("no-cache"));
