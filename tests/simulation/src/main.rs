@@ -314,7 +314,7 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     if load.contains(&Chosen::References) {
         workloads::references::prepare(&mut fixtures, plugins)?;
     }
-    if load.contains(&Chosen::Indexes) {
+    if load.contains(&Chosen::Indexes) || load.contains(&Chosen::Deploys) {
         workloads::indexes::prepare(&mut fixtures, plugins)?;
     }
     if load.contains(&Chosen::Resets) {

@@ -191,6 +191,8 @@ runs! {
                 at_least(5, "deployed rules checked"),
                 at_least(5, "deployed pages checked"),
                 exactly(1, "last deploys checked"),
+                at_least(2, "rollbacks checked"),
+                at_least(1, "rollbacks that migrated"),
             ],
         )],
     };

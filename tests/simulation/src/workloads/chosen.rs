@@ -97,7 +97,7 @@ pub(crate) enum Chosen {
     References,
     /// Partial indexes, and those that ignore case, beside a model and over upgrades
     Indexes,
-    /// Two deployers of one application, who give up some runs
+    /// Two deployers of one application, who give up some runs, and rollbacks of another
     Deploys,
 }
 

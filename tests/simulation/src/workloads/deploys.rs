@@ -2,7 +2,8 @@
 //! endpoint and pages of its own, and some migrate the plugin.
 //!
 //! The access rules never have parts of two runs, and a run's rule and pages are only in force on the version that the run
-//! declares. The last run leaves nothing of the others, and keeps what was made by hand.
+//! declares. The last run leaves nothing of the others, and keeps what was made by hand. Beside them, `rollbacks` takes back the
+//! deploys of another application.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -18,11 +19,12 @@ use hostd_protocol::site::{Content, File, Site};
 use hostd_protocol::{Policy, hex};
 use tokio::time::sleep;
 
-use super::{Boxed, User, Workload, lock};
+use super::{Boxed, User, Workload, lock, rollbacks};
 use crate::world::{CLIENTS, World};
 
-/// The last client only observes.
-pub(super) const NUMBERS: RangeInclusive<u64> = CLIENTS + 83..=CLIENTS + 85;
+pub(super) const NUMBERS: RangeInclusive<u64> = CLIENTS + 83..=ROLLS_BACK;
+const OBSERVES: u64 = CLIENTS + 85;
+const ROLLS_BACK: u64 = CLIENTS + 86;
 
 const PLUGIN: &str = "tally";
 
@@ -39,6 +41,8 @@ const LAST_ATTEMPTS: u32 = 20;
 
 pub(super) struct Deploys {
     versions: Vec<Arc<[u8]>>,
+    /// The versions of the plugin whose deploys are taken back.
+    members: Vec<Arc<[u8]>>,
     /// The digest that each run declares, by the name of its items.
     runs: Mutex<BTreeMap<String, String>>,
     broken: Mutex<Option<String>>,
@@ -85,6 +89,7 @@ impl Deploys {
     pub(super) fn new(world: &World) -> Self {
         Self {
             versions: world.fixtures.tallies[..2].to_vec(),
+            members: world.fixtures.members.clone(),
             runs: Mutex::default(),
             broken: Mutex::default(),
         }
@@ -234,7 +239,8 @@ impl Deploys {
         };
         let (policy, endpoints) = (user.client.policy().await?, user.client.endpoints().await?);
         let mut left = runs_in(&policy);
-        left.extend(endpoints.iter().map(|it| &it.endpoint.name));
+        let endpoints = endpoints.iter().map(|it| &it.endpoint.name);
+        left.extend(endpoints.filter(|name| name.starts_with(PREFIX)));
         ensure!(
             left.iter().copied().eq(application.users.keys()),
             "the last deploy has left {left:?}"
@@ -271,10 +277,10 @@ impl Workload for Deploys {
 
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
-            let result = if user.number == *NUMBERS.end() {
-                self.observe(&user).await
-            } else {
-                self.operate(&mut user).await
+            let result = match user.number {
+                OBSERVES => self.observe(&user).await,
+                ROLLS_BACK => rollbacks::round(&mut user, &self.members).await,
+                _ => self.operate(&mut user).await,
             };
             self.note(result);
             user

@@ -26,6 +26,7 @@ pub(crate) mod references;
 mod registers;
 mod resets;
 pub(crate) mod resp;
+mod rollbacks;
 mod runaways;
 mod sets;
 mod settings;
