@@ -1,14 +1,13 @@
 //! What each application has declared, and the count of changes by which an outdated deploy is recognised.
 //!
 //! `reads` plans a deploy, and `commands` applies its steps. Only the steps are in the log, so planning can change without a
-//! cluster version. `history` has the values that the last deploys have replaced, and `rollback` keeps it up to date.
+//! cluster version. `history` has the values that the last deploys have replaced.
 //!
-//! Except for these four, it must not know: what the declared items are, and how they are made.
+//! Except for these three, it must not know: what the declared items are, and how they are made.
 
 mod commands;
 mod history;
 pub(crate) mod reads;
-mod rollback;
 
 use std::collections::{BTreeMap, BTreeSet};
 

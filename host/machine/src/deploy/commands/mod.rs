@@ -1,5 +1,7 @@
 //! Applies the steps of a deploy, unless the cluster has changed since they were planned.
 
+mod rollback;
+
 use hostd_protocol::deploy::{Deployment, OUTDATED, Step};
 use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::site::SiteChange;
@@ -54,7 +56,7 @@ impl Machine {
     }
 
     /// Applies steps until one is rejected or begins a migration.
-    pub(super) fn apply_steps(
+    fn apply_steps(
         &mut self,
         moment: &Moment<'_>,
         by @ (application, principal): (&str, &str),

@@ -6,9 +6,9 @@ use hostd_protocol::cluster_version::VERSION_STEPS;
 use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::site::Digest;
 
-use super::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, plugin_of};
-use super::records;
 use crate::Fault;
+use crate::deploy::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, plugin_of};
+use crate::deploy::records;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Catalogue;
 use crate::sandbox::Event;
