@@ -219,6 +219,7 @@ const USES: &str = "
     !migration status --plugin none
     !migration squash none --dir votes
     deploy app --yes
+    !rollback app --yes
     bench ticket --count 10
     plugin remove ticket
     log show
