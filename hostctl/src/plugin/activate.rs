@@ -42,8 +42,8 @@ First the cluster compares the schemas of the versions. A version that would mis
 would break callers, or that adds a call of another plugin that would fail, is refused unless you add --allow-breaking. Then hostctl lists the changes and ends with 4.
 
 The plugin goes on answering during an upgrade. If the new version stores its state differently or has new indexes, \
-the cluster migrates the state in steps while the old version still answers; if that fails, the old version stays. After a migration there \
-is usually no rollback: take a snapshot first (`hostctl snapshot save`).
+the cluster migrates the state while the old version still answers; if that fails, the old version stays. If hostctl warns that there \
+is no rollback, take a snapshot first (`hostctl snapshot save`).
 
 A migration reports the rows of each table and the values of each field, before and after. It stops if it would lose any that \
 the new version has a place for, unless the plugin declares that or you add --allow-data-loss. It also stops if an invariant of \

@@ -23,8 +23,8 @@ Examples:
   hostctl plugin rollback votes --to 1.2.0   to another one
   hostctl plugin rollback votes --pages      undo a deploy of only pages
 
-The state stays as it is. So a version is refused that cannot read it, such as the one before a migration. The way \
-back is then a snapshot from before the upgrade (`hostctl snapshot`). The version is checked as in an upgrade: \
+All writes stay, and steps of migrations that the version lacks run in reverse. A version is refused that could not read the \
+result, as after a step without `down`. The version is checked as in an upgrade: \
 if it lacks a command that callers may use by now, it needs --allow-breaking.
 
 A version comes back with the pages that it had last. During a migration, a rollback cancels that. Access rules, settings \

@@ -109,8 +109,8 @@ impl<'a> ErasureReader<'a> {
                 .flat_map(|it| running.schema().removed_since(it));
             for place in removed.collect::<BTreeSet<_>>() {
                 let reason = format!(
-                    "the plugin {name} may keep values of {place}, which it no longer declares; run `hostctl plugin upgrade` \
-                     with a migration that converts or drops that table"
+                    "the plugin {name} may keep values of {place}, which it no longer declares; write a step that converts \
+                     or erases that table with `hostctl migration new`, and deploy it"
                 );
                 holds.push((0, Hold::new("removed_values", reason)));
             }

@@ -153,13 +153,16 @@ impl<'a> PluginsReader<'a> {
 
     /// What would change if this version took over now.
     pub fn check_upgrade(&self, plugin: &Plugin) -> Result<Report, Fault> {
-        let mut report = self.check_takeover(plugin)?;
+        // Only a kept version can come back by a rollback. Its activation says whether it is one.
+        let record = self.view.catalogue.record(&plugin.description().name);
+        let reverts = record.is_some_and(|it| it.keeps(&plugin.digest()));
+        let mut report = self.check_takeover(plugin, reverts)?;
         self.with_plugins(|plugins| plugins.check(plugin.schema(), &mut report));
         Ok(report)
     }
 
-    /// [`Self::check_upgrade`] without the calls between plugins.
-    pub(crate) fn check_takeover(&self, plugin: &Plugin) -> Result<Report, Fault> {
+    /// [`Self::check_upgrade`] without the calls between plugins. With `reverts`, the version may take steps back.
+    pub(crate) fn check_takeover(&self, plugin: &Plugin, reverts: bool) -> Result<Report, Fault> {
         let next = plugin.description();
         let (view, record) = (self.view, self.view.catalogue.record(&next.name));
         let migrates = record.is_some_and(|record| {
@@ -170,8 +173,6 @@ impl<'a> PluginsReader<'a> {
             view.cluster_version() >= VERSION_STEPS && it.usage(&view.usage).keys > 0
         };
         let review = record.filter(has_history).map(|record| {
-            // Only a kept version can come back by a rollback. Its activation says whether it is one.
-            let reverts = record.keeps(&plugin.digest());
             History::review(
                 (&view.layers, &view.catalogue),
                 record,

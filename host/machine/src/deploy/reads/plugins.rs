@@ -174,7 +174,7 @@ impl<'a> Planner<'a> {
         ) {
             return Ok(None);
         }
-        let mut report = self.view.plugins().check_takeover(version)?;
+        let mut report = (self.view.plugins()).check_takeover(version, self.is_rollback)?;
         report.findings.retain(|finding| {
             let setting = finding.place.strip_prefix("setting ");
             !setting.is_some_and(|it| around.settings.contains(it))

@@ -327,15 +327,14 @@ impl Planner<'_> {
         ranks.min().filter(|_| self.is_rollback).map(|it| it.1)
     }
 
-    /// Refuses a rollback to a version that the activation would refuse for its state. The check of a takeover judges the plugins
-    /// that have migration steps.
+    /// Refuses a rollback to a version that the activation would refuse for its schema version. The check of a takeover judges the
+    /// steps.
     pub(super) fn check_way_back(&mut self, version: &Plugin) {
         let next = version.description();
         if let Some(running) = self.view.catalogue.get(&next.name)
             && let state = running.record.state_version
             && !running.record.is_read_by(next, &self.view.usage)
             && !next.migrates_state_versions.contains(&state)
-            && !running.plugin.imports.has("migrations")
         {
             self.plan.problems.push(format!(
                 "{} {} can neither read nor migrate the state's version {state}; deploy a version that does, or restore a backup \

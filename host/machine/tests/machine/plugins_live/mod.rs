@@ -5,7 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod deploys;
 pub(crate) mod settings;
 pub(crate) mod sites;
-mod steps;
+pub(crate) mod steps;
 pub(crate) mod stock;
 
 mod backends;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use books::{Change, Kind, Model, Project, Write};
 use hostd_machine::{Plugin, Rollback};
 use hostd_protocol::deploy::{Confirmation, Plan};
 use hostd_protocol::json::of_reply;
@@ -14,6 +15,7 @@ use super::cluster::{Cluster, digest, tally, tally_again, tally_keys};
 use super::deploys::{App, allow, command, policy, rules, tariff, with_tally};
 use super::settings::set;
 use super::sites::{self, served, stored_after};
+use super::steps;
 use crate::common::{Log, Rig, component, engine};
 
 const RULES: &str = "test write /; admin admin";
@@ -229,6 +231,46 @@ fn everything_switches_in_the_command_in_which_the_migration_takes_over() {
         of_reply(&cluster.rig.query("find B AL@x").unwrap()),
         json!([2])
     );
+    cluster.others_agree();
+}
+
+#[test]
+fn a_rollback_takes_back_the_steps_that_a_deploy_of_the_old_commit_may_not() {
+    let change = |id, kind| Change { id, table: 0, kind };
+    let projects = [
+        Project::default(),
+        Project(vec![change(0, Kind::Scale), change(1, Kind::RenameField)]),
+    ];
+    let versions = [projects[0].version(1), projects[1].version(2)];
+    let [good, bad] = [(0, "ann"), (1, "bob")].map(|(at, user)| {
+        App::new("shop", &format!("{RULES}; {user} call books.*; ci admin"))
+            .with(versions[at].component(), "")
+    });
+    let (mut cluster, mut model) = (Cluster::new(Vec::new()), Model::default());
+    let write = |cluster: &mut Cluster, model: &mut Model, at: usize, id| {
+        let write = Write::Account(0, id, 5);
+        cluster
+            .one(steps::call(model.arguments(&versions[at], write)))
+            .unwrap();
+        model.write(write);
+    };
+    good.deploy(&mut cluster);
+    write(&mut cluster, &mut model, 0, 1);
+    bad.deploy(&mut cluster);
+    model.switch(&projects[1]);
+    write(&mut cluster, &mut model, 1, 2);
+
+    let report = &good.plan(&cluster).versions[0].report;
+    assert!(report.contains("the project lacks it"), "{report}");
+    let operator = Operator::of(&[&good, &bad]);
+    let report = &operator.plan(&cluster).unwrap().versions[0].report;
+    assert!(report.contains("is taken back"), "{report}");
+    assert!(!operator.roll_back(&mut cluster));
+    write(&mut cluster, &mut model, 1, 3);
+    cluster.work();
+    model.switch(&projects[0]);
+    assert_in_force(&good, &cluster);
+    assert_eq!(steps::select(&cluster, "a", None), model.rows()["a"]);
     cluster.others_agree();
 }
 

@@ -4,6 +4,7 @@ mod deploys;
 mod logins;
 mod passwords;
 mod refusals;
+mod steps;
 
 use hostd_protocol::erasure::Round;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
@@ -71,6 +72,7 @@ pub(super) fn record() -> Vec<Step> {
         logins::record,
         passwords::record,
         deploys::record,
+        steps::record,
         erasure,
         access_rules,
     ] {

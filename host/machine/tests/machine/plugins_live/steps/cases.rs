@@ -325,7 +325,7 @@ fn a_removed_table_keeps_its_rows_until_a_step_erases_them() {
     let one = first(&[accounts(), other.clone()]);
     let two = then(
         &one,
-        &[other.clone()],
+        std::slice::from_ref(&other),
         &[
             json!({"table": "a", "action": "remove", "old_key": ["id"], "before": accounts()["row"]["record"]}),
         ],

@@ -28,9 +28,9 @@ fn row(value: i64) -> Value {
 
 fn filled(cluster_version: u32) -> Books {
     let mut books = Books::at(&first(), cluster_version);
-    TABLES
-        .iter()
-        .for_each(|it| books.put(&it.to_string(), [row(1)]));
+    for table in TABLES {
+        books.put(&table.to_string(), [row(1)]);
+    }
     books
 }
 
@@ -300,7 +300,9 @@ fn each_mistake_is_refused_with_the_line_to_write() {
     ];
     for (earlier, version, advice) in cases {
         let mut books = filled(VERSION_STEPS);
-        earlier.iter().for_each(|it| books.deploy(it).unwrap());
+        for it in &earlier {
+            books.deploy(it).unwrap();
+        }
         let before = values(&books);
         let refusal = books.deploy(&version).expect_err(advice);
         assert!(refusal.contains(advice), "{refusal}");

@@ -23,13 +23,13 @@ struct Books {
     running: Version,
 }
 
-fn rollback() -> UpgradeOptions {
+pub(crate) fn rollback() -> UpgradeOptions {
     let mut options = UpgradeOptions::default();
     options.reverts = true;
     options
 }
 
-fn losing(mut options: UpgradeOptions) -> UpgradeOptions {
+pub(crate) fn losing(mut options: UpgradeOptions) -> UpgradeOptions {
     options.allow_data_loss = true;
     options
 }
@@ -106,27 +106,7 @@ impl Books {
     }
 
     fn select(&self, table: &str, index: Option<&str>) -> Vec<Value> {
-        let mut query = TableQuery {
-            plugin: "books".into(),
-            table: table.into(),
-            index: index.map(Into::into),
-            limit: 1_000,
-            ..TableQuery::default()
-        };
-        let mut rows = Vec::new();
-        loop {
-            let page = self
-                .view()
-                .tables()
-                .table_page("admin", &query)
-                .unwrap()
-                .unwrap();
-            rows.extend(books::parse(&page.rows));
-            query.after = page.next;
-            if query.after.is_none() {
-                return rows;
-            }
-        }
+        select(&self.cluster, table, index)
     }
 
     fn rows(&self, table: &str) -> Vec<Value> {
@@ -191,12 +171,39 @@ impl Books {
     }
 }
 
-fn call(arguments: [Vec<u8>; 2]) -> Command {
+pub(crate) fn call(arguments: [Vec<u8>; 2]) -> Command {
     Command::Call {
         principal: "test".into(),
         plugin: None,
         command: "write".into(),
         arguments: arguments.map(Into::into).into(),
         once: None,
+    }
+}
+
+pub(super) fn select(cluster: &Cluster, table: &str, index: Option<&str>) -> Vec<Value> {
+    let mut query = TableQuery {
+        plugin: "books".into(),
+        table: table.into(),
+        index: index.map(Into::into),
+        limit: 1_000,
+        ..TableQuery::default()
+    };
+    let mut rows = Vec::new();
+    loop {
+        let page = cluster
+            .rig
+            .machine
+            .views()
+            .latest()
+            .tables()
+            .table_page("admin", &query)
+            .unwrap()
+            .unwrap();
+        rows.extend(books::parse(&page.rows));
+        query.after = page.next;
+        if query.after.is_none() {
+            return rows;
+        }
     }
 }

@@ -270,7 +270,7 @@ impl Team {
         match &result {
             Ok(()) => assert!(!is_final && site.earlier.pop().is_some()),
             Err(reason) if is_final => {
-                assert!(reason.contains("has no function `down`"), "{reason}")
+                assert!(reason.contains("has no function `down`"), "{reason}");
             }
             Err(reason) => assert!(reason.contains("cancelled by"), "{reason}\n{undone:?}"),
         }
