@@ -165,7 +165,9 @@ fn read_rows(file: &Path) -> Result<Vec<Value>, Box<dyn std::error::Error>> {
     let content = hostd_files::read(file, SEED_BYTES_MAX)?;
     let mut rows = Vec::new();
     for value in serde_json::Deserializer::from_str(&text::decode(&content)?).into_iter() {
-        match value? {
+        let advice = "give a JSON array or JSON lines, as `hostctl table export --format jsonl` writes them; CSV is only for \
+                      `hostctl table import`";
+        match value.map_err(|error| format!("{error}; {advice}"))? {
             Value::Array(all) => rows.extend(all),
             row => rows.push(row),
         }
@@ -186,7 +188,7 @@ fn draft(steps: &[Step], current: &Schema, mut request: Request) -> Result<Draft
                 ask(&questions[0], &mut request)?;
             }
             Err(Refusal::Unclear(questions)) => {
-                let message = "something is gone, and something of its type is new; say whether it is renamed";
+                let message = "something is gone, and something new may take its place; say whether it is renamed";
                 return Err(Exit::Invalid(
                     message.into(),
                     questions.iter().map(options).collect(),

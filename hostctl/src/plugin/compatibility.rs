@@ -89,8 +89,8 @@ impl Compatibility {
         } = &self.0;
         let (code, message) = if self.misreads() {
             let message = format!(
-                "{plugin} {version} would misread stored data, so nothing was changed; follow the advice, and try the new \
-                 build with `hostctl plugin upgrade FILE --dry-run`"
+                "{plugin} {version} would misread stored data, so nothing was changed; follow the advice, and try \
+                 again with --dry-run"
             );
             ("incompatible_schema", message)
         } else if report.has(Severity::Breaks) && !consent.allow_breaking {

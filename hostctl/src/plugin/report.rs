@@ -24,7 +24,7 @@ pub(crate) fn page(report: &MigrationReport) -> Page {
             notes.push(format!("{} erased of an earlier removal", table.erased));
         }
         rows.push(row(name.clone(), &table.rows, "with another key", notes));
-        if table.rows.before + table.rows.after > 0 {
+        if table.rows.before + table.rows.after > table.rows.lost {
             let fields = table.fields.iter();
             rows.extend(
                 fields.map(|(path, field)| {

@@ -112,19 +112,23 @@ impl Host {
     /// # Panics
     /// If the bytes are not a plugin. The message says why.
     pub fn with_limits(component: &[u8], limits: Limits) -> Self {
-        Self::on(engine(), component, limits)
+        Self::on(engine(), component, limits).unwrap_or_else(|reason| panic!("{reason}"))
     }
 
     /// As [`Host::new`], in a cluster that stays at this cluster version.
     #[doc(hidden)]
     pub fn at_cluster_version(component: &[u8], version: u32) -> Self {
         let engine = Arc::new(engine().up_to_cluster_version(version));
-        Self::on(engine, component, Limits::default())
+        Self::on(engine, component, Limits::default()).unwrap_or_else(|reason| panic!("{reason}"))
     }
 
-    pub(crate) fn on(engine: Arc<Engine>, component: &[u8], limits: Limits) -> Self {
+    pub(crate) fn on(
+        engine: Arc<Engine>,
+        component: &[u8],
+        limits: Limits,
+    ) -> Result<Self, String> {
         show_logs();
-        let plugin = compile(component).unwrap_or_else(|error| panic!("{error}"));
+        let plugin = compile(component)?;
         let newest = engine.honours().last().cloned();
         let mut host = Self {
             machine: None,
@@ -157,10 +161,9 @@ impl Host {
             limits,
         };
         let founded = host.apply(founding).map_err(|it| it.to_string());
-        if let Err(reason) = founded.and_then(|_| host.install(component)) {
-            panic!("the plugin cannot be installed: {reason}");
-        }
-        host
+        let installed = founded.and_then(|_| host.install(component));
+        installed.map_err(|reason| format!("the plugin cannot be installed: {reason}"))?;
+        Ok(host)
     }
 
     /// Calls a command, as a client would: a write goes through the log, a read does not.

@@ -110,7 +110,7 @@ impl Story {
         project: Option<Arc<Project>>,
     ) -> Result<Self, String> {
         let engine = Arc::new(engine);
-        let mut host = Host::on(Arc::clone(&engine), component, Limits::default());
+        let mut host = Host::on(Arc::clone(&engine), component, Limits::default())?;
         host.set_up(project.clone())?;
         Ok(Self {
             host,
@@ -204,7 +204,7 @@ impl Story {
                     )
                     .into());
                 }
-                *host = Host::on(Arc::clone(&self.engine), &old, Limits::default());
+                *host = Host::on(Arc::clone(&self.engine), &old, Limits::default())?;
                 host.set_up(self.project.clone())?;
                 self.guard.is_old = true;
                 String::new()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::defaults::{compare_defaults, defaulted};
 use super::difference::{Difference, Encoding, differences, name};
 use super::{Report, Severity, Upgrade};
-use crate::steps::Work;
+use crate::steps::{Direction, Work};
 use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, Variant, paths};
 
 impl Upgrade<'_> {
@@ -62,9 +62,14 @@ impl Upgrade<'_> {
         let running = running.and_then(|schema| Some((schema, &schema.table(&table.name)?.row)));
         let Some(next) = self.next.table(&table.name) else {
             if running.is_some() {
-                let advice = format!(
-                    "its rows stay, but nothing can read them; delete them first. To rename it, {migration}"
-                );
+                let advice = if self.chain.is_some_and(|it| it.direction == Direction::Down) {
+                    "its rows stay, but nothing can read them; if you need them, export them first"
+                        .into()
+                } else {
+                    format!(
+                        "its rows stay, but nothing can read them; delete them first. To rename it, {migration}"
+                    )
+                };
                 report.add(Severity::Breaks, place, "is removed", &advice);
             }
             return;
@@ -213,8 +218,16 @@ impl Upgrade<'_> {
         table: Option<&Table>,
         report: &mut Report,
     ) {
-        let change = "is converted by the migration";
-        report.add(Severity::Safe, place.to_owned(), change, "");
+        let change = match self
+            .chain
+            .zip(table)
+            .map(|it| (it.0.new_name(&it.1.name), it.1))
+        {
+            Some((None, _)) => return,
+            Some((Some(name), table)) if name != table.name => format!("is renamed to {name}"),
+            _ => "is converted by the migration".into(),
+        };
+        report.add(Severity::Safe, place.to_owned(), &change, "");
         let mut found = differences(written, (self.next, old_type), encoding(table));
         if let Some(last) = table.and_then(|table| self.last_row(table)) {
             // hostd writes the defaults into the rows that a conversion gets.
@@ -291,8 +304,13 @@ impl Upgrade<'_> {
 
     /// Lists new tables, and the indexes that come and go.
     fn additions(&self, running: &Schema, report: &mut Report) {
+        let new_name = |name: &str| {
+            let renamed = self.chain.and_then(|it| it.new_name(name));
+            renamed.unwrap_or(name).to_owned()
+        };
         for table in &self.next.tables {
-            let Some(before) = running.table(&table.name) else {
+            let mut all = running.tables.iter();
+            let Some(before) = all.find(|it| new_name(&it.name) == table.name) else {
                 report.add(
                     Severity::Safe,
                     format!("table {}", table.name),
@@ -301,7 +319,11 @@ impl Upgrade<'_> {
                 );
                 continue;
             };
-            compare_relations([before, table], report);
+            let mut renamed = before.clone();
+            for reference in &mut renamed.references {
+                reference.table = new_name(&reference.table);
+            }
+            compare_relations([&renamed, table], report);
             self.compare_orders(running, [before, table], report);
             let changes = [
                 (table, before, "is new, and is filled while writes go on"),

@@ -173,6 +173,12 @@ impl Chain {
         self.work.get(table).copied().unwrap_or_default()
     }
 
+    /// The name that a table of the running version gets, if its rows pass the chain.
+    pub(crate) fn new_name<'a>(&'a self, table: &'a str) -> Option<&'a str> {
+        let lane = self.lanes_of(table).find(|it| !it.is_fill);
+        lane.map(|it| &*it.into)
+    }
+
     /// Whether it writes no row in any cluster.
     pub fn is_idle(&self) -> bool {
         self.begins_empty.is_empty() && self.work.values().all(|it| *it <= Work::Read)
@@ -398,7 +404,7 @@ impl Builder<'_> {
             sides.reverse();
             stages.reverse();
         }
-        let ([before, after], [(mut stage, input), (mut back, _)]) = (sides, stages);
+        let ([before, after], [(mut stage, input), (mut back, back_input)]) = (sides, stages);
         let has = |fields: &[Field], name: &str| fields.iter().any(|it| it.name == name);
         let source = |name: &String| stage.old_names.get(name).unwrap_or(name).clone();
         back.after.clone_from(&flow.fields);
@@ -520,8 +526,12 @@ impl Builder<'_> {
         if is_up {
             stage.lookups = self.parents(flow, change, [&old, &input], others);
         } else if !change.lookups.is_empty() {
-            // Without its look-ups `up` cannot run, so any change of a row counts as a loss.
-            back.function = None;
+            let mut problems = Flow::default();
+            back.lookups = self.parents(&mut problems, change, [&flow.fields, &back_input], others);
+            if !problems.findings.is_empty() || step.changes_what_it_looks_up() {
+                // Without its look-ups `up` cannot run, so any change of a row counts as a loss.
+                back.function = None;
+            }
         }
         stage.back = (!is_up || back.function.is_some()).then(|| Box::new(back));
         flow.lanes

@@ -134,6 +134,17 @@ pub enum Direction {
 pub const FUNCTION_CALL: u32 = u32::MAX;
 
 impl Step {
+    /// Whether a rollback lacks the rows that `up` has looked up.
+    pub(super) fn changes_what_it_looks_up(&self) -> bool {
+        let mut parents = self.tables.iter().flat_map(|it| it.lookups.values());
+        parents.any(|parent| {
+            self.tables.iter().any(|it| {
+                it.old_name() == parent.table
+                    && (it.convert || it.renamed_from.is_some() || !it.before.is_empty())
+            })
+        })
+    }
+
     /// Its name without the number.
     pub fn short_name(&self) -> &str {
         short_name(&self.name)

@@ -22,7 +22,8 @@ pub use self::document::{
 };
 pub use self::recorded::own_type_name;
 pub use self::run::{Converted, Environment};
-use crate::{Dates, Schema, Table, Type};
+use crate::compare::{Difference, tagged_differences};
+use crate::{Dates, Schema, Table, Type, paths};
 
 /// Limits of a plugin's steps. One command writes all seed rows.
 const STEPS_MAX: usize = 1_000;
@@ -198,6 +199,11 @@ impl Steps {
             if let Some(path) = change.drops.first() {
                 return Some(format!("the old values of {table}.{path} do not come back"));
             }
+            if change.convert && !change.lookups.is_empty() && step.changes_what_it_looks_up() {
+                return Some(format!(
+                    "it needs --allow-data-loss, since the step also changes a table that {table} looks up"
+                ));
+            }
             let is_needed = |it: &&crate::Field| {
                 !matches!(it.ty, Type::Option(_))
                     && it.default.is_none()
@@ -303,6 +309,12 @@ impl Steps {
         for direction in [Direction::Up, Direction::Down] {
             if let Some((_, it)) = self.function(step, change, direction) {
                 schema.validate_rows(&[it.input.clone(), it.output.clone()])?;
+                if let Some(path) = unknown_field((schema, it), change, (before, recorded)) {
+                    return Err(format!(
+                        "its code has the field {path}, which the table lacks at this step. If another branch has renamed or \
+                         removed it, delete the step that no cluster has run, and write it again"
+                    ));
+                }
             }
         }
         chain::check_renames(step, change)?;
@@ -316,6 +328,36 @@ impl Steps {
         }
         seed_rows(recorded, change).map(drop)
     }
+}
+
+/// A field of a function's types that its tables have neither before nor after the step. The function would find it absent.
+fn unknown_field(
+    (code, function): (&Schema, &StepFunction),
+    change: &TableChange,
+    (before, recorded): (&[Table], &Schema),
+) -> Option<String> {
+    let unknown = |ty: &Type, names: &[&str]| {
+        let all = before.iter().chain(&recorded.tables);
+        let rows: Vec<_> = all.filter(|it| names.contains(&&*it.name)).collect();
+        let found = tagged_differences((code, ty), (recorded, &rows.first()?.row));
+        let mut lacking = found
+            .into_iter()
+            .filter(|it| it.1 == Difference::FieldRemoved);
+        let is_known = |path: &str| rows.iter().any(|it| paths::has((recorded, &it.row), path));
+        let found = lacking.find(|it| !change.lookups.contains_key(&it.0) && !is_known(&it.0));
+        found.map(|it| it.0)
+    };
+    let own = [change.old_name(), &change.table];
+    let source = change.fill_from.as_deref().map_or(own, |it| [it; 2]);
+    let in_parent = |(name, lookup): (&String, &Lookup)| {
+        let ty = code
+            .without_option(paths::type_at((code, &function.input), name)?)
+            .0;
+        Some(format!("{name}.{}", unknown(ty, &[&lookup.table])?))
+    };
+    unknown(&function.input, &source)
+        .or_else(|| unknown(&function.output, &own))
+        .or_else(|| change.lookups.iter().find_map(in_parent))
 }
 
 /// The seed rows of a change in the value encoding. `recorded` has the tables after its step.

@@ -333,7 +333,9 @@ impl<E: From<String>> Run<'_, E> {
             match &lane.source {
                 Source::Stored(table) => {
                     let key = [&crate::table_prefix(table)[..], &wanted].concat();
-                    if self.parents.as_ref().is_some_and(|it| !it.contains(&key)) {
+                    // A rollback looks up only to check for losses, so no write has to find this row.
+                    let is_up = self.chain.direction == Direction::Up;
+                    if is_up && self.parents.as_ref().is_some_and(|it| !it.contains(&key)) {
                         return Err(unfollowed().into());
                     }
                     let stored = self.environment.stored(&key)?;
@@ -343,8 +345,8 @@ impl<E: From<String>> Run<'_, E> {
                         .and_then(|mut it| it.pop())
                     {
                         Some(found) if is_wanted(&found) => return Ok(Some(found)),
-                        Some(_) => return Err(unfollowed().into()),
-                        None => {}
+                        Some(_) if is_up => return Err(unfollowed().into()),
+                        _ => {}
                     }
                 }
                 Source::Seeds(rows) => {

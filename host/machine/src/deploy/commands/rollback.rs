@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hostd_protocol::TimeNs;
 use hostd_protocol::cluster_version::VERSION_STEPS;
 use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::site::Digest;
@@ -11,6 +12,7 @@ use crate::deploy::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, 
 use crate::deploy::records;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Catalogue;
+use crate::plugins::migrations::history as migrations;
 use crate::sandbox::Event;
 use crate::sites;
 use crate::time::Moment;
@@ -66,6 +68,13 @@ impl Machine {
             return Ok(());
         };
         deploy.is_finished = true;
+        let corrected = self.corrected_by(&deploy)?;
+        // A rollback needs the corrected `down`, which the version of the earlier deploy lacks.
+        if let Some(earlier) = history.deploys.pop_if(|it| Some(it.began) <= corrected) {
+            deploy.values.extend(earlier.values);
+            (deploy.began, deploy.was_open) = (earlier.began, earlier.was_open);
+            deploy.items = earlier.items;
+        }
         for (item, before) in std::mem::take(&mut deploy.values) {
             // The value of a user does not show a new secret.
             if matches!(item, Item::User(_)) || Values::of(&self.state).get(&item)? != before {
@@ -83,6 +92,17 @@ impl Machine {
             sites::sweep_soon(&mut self.state.layers, moment)?;
         }
         Ok(())
+    }
+
+    /// When the newest step ran whose files a deploy has edited.
+    fn corrected_by(&self, deploy: &PastDeploy) -> Result<Option<TimeNs>, Fault> {
+        let mut newest = None;
+        let plugins = deploy.values.keys().filter_map(plugin_of);
+        for record in plugins.filter_map(|it| self.state.catalogue.record(it)) {
+            let corrected = migrations::History::of(&self.state.layers, record.id)?.corrected;
+            newest = newest.max(corrected.filter(|it| it[0] >= deploy.began).map(|it| it[1]));
+        }
+        Ok(newest)
     }
 
     /// Drops the last deploy, which this run has taken back, and withdraws its pages.

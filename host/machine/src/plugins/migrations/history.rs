@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use hostd_protocol::TimeNs;
 use hostd_protocol::migration::RanStep;
 use hostd_schema::steps::{Chain, Direction, Standing, Steps};
 use hostd_schema::{Declarations, Finding, Once, Past, Report, Schema, Severity};
@@ -22,6 +23,8 @@ pub(crate) struct History {
     /// The oldest first. They are the steps of the version that runs, or ran last.
     pub(crate) steps: Vec<RanStep>,
     past: Past,
+    /// When a version last took over that has other files for a step that has run, and when the newest of those steps ran.
+    pub(crate) corrected: Option<[TimeNs; 2]>,
 }
 
 /// What a plugin's history means for a version that is to take over its data.
@@ -90,6 +93,21 @@ fn finding(severity: Severity, step: &str, change: &str, advice: &str) -> Findin
         advice: advice.to_owned(),
         callers: Vec::new(),
     }
+}
+
+/// Notices a first step that was written after the tables had changed.
+fn late_start(stored: &Schema, next: &Plugin) -> Option<Finding> {
+    let first = next.steps.all().get(..1)?;
+    let lacking = Schema::recorded_by(first).ok()?.removed_since(stored);
+    let change = format!(
+        "is the first, and lacks {}, which the cluster has",
+        lacking.first()?
+    );
+    let advice = format!(
+        "if it was written after the tables had changed, delete the steps, and run `hostctl migration new NAME --from {}`",
+        next.description().name
+    );
+    Some(finding(Severity::Warning, &first[0].name, &change, &advice))
 }
 
 impl History {
@@ -162,7 +180,14 @@ impl History {
         }
         past.add(&version);
         let steps = steps.collect();
-        let after = Self { steps, past };
+        let edited = next.steps.edited(&before.steps).last();
+        let edited = before.steps.iter().find(|it| Some(&*it.name) == edited);
+        let corrected = edited.map(|it| [moment.now, it.time]).or(before.corrected);
+        let after = Self {
+            steps,
+            past,
+            corrected,
+        };
         if after != before {
             layers.set(key(record.id), Some(encode(&after).into()), moment.revision);
         }
@@ -193,12 +218,12 @@ impl History {
         let chain = match history.standing(next) {
             Standing::Pending(_) if next.steps.all().is_empty() && !reverts => None,
             Standing::Pending(first) => {
+                let last = writers::last_schema(layers, catalogue, record)?;
+                if history.steps.is_empty() {
+                    findings.extend(late_start(&last, next));
+                }
                 history.announce(&next.steps, first, reverts, findings);
-                Some(forward(
-                    &*writers::last_schema(layers, catalogue, record)?,
-                    next,
-                    first,
-                ))
+                Some(forward(&last, next, first))
             }
             Standing::Ahead(undone) => {
                 let running = running.filter(|_| reverts);
@@ -281,8 +306,8 @@ impl History {
             .filter(|it| undone.contains(&it.name))
         {
             if let Some(why) = running.steps.why_final(step) {
-                let advice = "correct the data with a new step, or repair them from the archive: see \
-                              docs/reference/plugins/migrations.md";
+                let advice = "if it only lacks `down`, add that, deploy it, and roll back again. Otherwise correct the data with a \
+                              new step, or repair them from the archive: see docs/reference/plugins/migrations.md";
                 return refuse(&step.name, &format!("cannot be rolled back: {why}"), advice);
             }
         }
@@ -294,12 +319,20 @@ impl History {
             let change = "cannot be rolled back together with the steps of another deploy";
             return refuse(&undone[0], change, "roll back one deploy at a time");
         }
-        findings.extend(
-            chain
-                .steps
-                .iter()
-                .map(|it| finding(Severity::Safe, it, "is taken back", "")),
-        );
+        let steps = running.steps.all().iter().rev();
+        for step in steps.filter(|it| undone.contains(&it.name)) {
+            findings.push(Steps::limit_of_reverse(step).map_or_else(
+                || finding(Severity::Safe, &step.name, "is taken back", ""),
+                |limit| {
+                    finding(
+                        Severity::Warning,
+                        &step.name,
+                        &format!("is taken back, but {limit}"),
+                        "",
+                    )
+                },
+            ));
+        }
         Some(chain)
     }
 }

@@ -271,7 +271,45 @@ fn a_rollback_takes_back_the_steps_that_a_deploy_of_the_old_commit_may_not() {
     model.switch(&projects[0]);
     assert_in_force(&good, &cluster);
     assert_eq!(steps::select(&cluster, "a", None), model.rows()["a"]);
-    cluster.others_agree();
+}
+
+#[test]
+fn a_deploy_that_adds_a_missing_down_is_taken_back_with_its_step() {
+    let app = |number, kinds: &[Kind]| {
+        let changes = kinds.iter().map(|&kind| Change {
+            id: 0,
+            table: 0,
+            kind,
+        });
+        let mut version = Project(changes.collect()).version(number);
+        version
+            .steps
+            .iter_mut()
+            .skip(1)
+            .for_each(|it| it["checksum"] = number.to_string().into());
+        let rules = format!("{RULES}; user{number} call books.*; ci admin");
+        (
+            App::new("shop", &rules).with(version.component(), ""),
+            version,
+        )
+    };
+    let [(good, first), (bad, _), (corrected, _)] = [
+        app(1, &[]),
+        app(2, &[Kind::ScaleForGood]),
+        app(3, &[Kind::Scale]),
+    ];
+    let (mut cluster, row) = (Cluster::new(Vec::new()), json!({"id": 1, "v": "5"}));
+    let operator = Operator::of(&[&good, &bad, &corrected]);
+    good.deploy(&mut cluster);
+    cluster.one(steps::call(first.put("a", &row))).unwrap();
+    bad.deploy(&mut cluster);
+    let report = &operator.plan(&cluster).unwrap().versions[0].report;
+    assert!(report.contains("add that, deploy it, and roll back again"));
+    corrected.deploy(&mut cluster);
+    operator.roll_back(&mut cluster);
+    cluster.work();
+    assert_in_force(&good, &cluster);
+    assert_eq!(steps::select(&cluster, "a", None), [row]);
 }
 
 #[test]

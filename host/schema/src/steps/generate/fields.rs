@@ -106,9 +106,11 @@ impl<'d, 'a> Comparison<'d, 'a> {
     fn gone(&mut self, path: String, before: &Field, come: &[&Field], is_field: bool) {
         let (schema, request) = (self.drafter.schema, self.drafter.request);
         let content = |field: &Field| schema.without_option(&field.ty).0.clone();
-        let similar = come
-            .iter()
-            .filter(|it| are_alike(schema, &content(before), &content(it)));
+        // A new required field needs code anyway, which may make it of this one.
+        let is_made = |it: &Field| !schema.without_option(&it.ty).1 && it.default.is_none();
+        let similar = come.iter().filter(|it| {
+            (is_field && is_made(it)) || are_alike(schema, &content(before), &content(it))
+        });
         let candidates: Vec<_> = similar.map(|it| it.name.clone()).collect();
         let spellings = self.spellings(&path);
         if let Some(option) = spellings.iter().find(|it| request.removals.contains(*it)) {

@@ -46,7 +46,7 @@ pub struct Request {
 pub struct Question {
     /// Its path, for [`Request::renames`] or [`Request::removals`].
     pub gone: String,
-    /// The names of what is new, and has its type.
+    /// The names of what is new, and has its type or needs code.
     pub candidates: Vec<String>,
 }
 
@@ -454,9 +454,13 @@ fn ranks<'a>(schema: &'a Schema, ty: &'a Type) -> BTreeMap<u32, &'a str> {
 }
 
 fn check_seed(schema: &Schema, table: &Table, rows: &[Value]) -> Result<(), String> {
+    let mut keys = BTreeSet::new();
     for (number, row) in (1..).zip(rows) {
         let encoded = schema.encode_json(&table.row, row, Dates::default());
         encoded.map_err(|problem| format!("row {number}: {problem}"))?;
+        if !keys.insert(squash::key_of(schema, table, row)) {
+            return Err(format!("row {number}: an earlier one has its key"));
+        }
     }
     Ok(())
 }

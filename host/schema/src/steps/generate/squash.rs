@@ -72,7 +72,7 @@ pub fn squash(steps: &[Step]) -> Result<Step, String> {
 }
 
 /// The encoded fields of a row's key, since different JSON can be one value.
-fn key_of(schema: &Schema, table: &Table, row: &Value) -> Vec<Option<Vec<u8>>> {
+pub(super) fn key_of(schema: &Schema, table: &Table, row: &Value) -> Vec<Option<Vec<u8>>> {
     let fields = table
         .key
         .iter()

@@ -151,6 +151,13 @@ fn a_possible_rename_is_asked_about_and_needs_no_code() {
 }
 
 #[test]
+fn a_field_that_code_may_make_of_another_is_asked_about() {
+    let [old, new] = [json!({"days": "u32"}), json!({"hours": "u64"})].map(users);
+    let refusal = between(&old, &new, &Request::default()).unwrap_err();
+    assert!(matches!(refusal, Refusal::Unclear(it) if it[0].candidates == ["hours"]));
+}
+
+#[test]
 fn a_rename_in_a_type_that_contains_itself_needs_code() {
     let [old, new] = ["oak", "elm"].map(|it| users(json!({"tree": {"ref": it}})));
     let drafted = between(&old, &new, &renaming(&[("users.tree.oak", "elm")]));
@@ -196,7 +203,12 @@ fn an_option_that_fits_nothing_is_refused() {
         seeds: [("users".into(), vec![json!({"id": 1, "a": 300})])].into(),
         ..Request::default()
     };
+    let twice = Request {
+        seeds: [("users".into(), vec![json!({"id": 1, "a": 3}); 2])].into(),
+        ..Request::default()
+    };
     for (request, wanted) in [
+        (twice, "--seed users: row 2: an earlier one"),
         (renaming(&[("users.a", "b")]), "--rename users.a: "),
         (seed, "--seed users: row 1: "),
     ] {

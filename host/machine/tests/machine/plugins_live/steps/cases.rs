@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::super::cluster::change;
 use super::{Books, losing, rollback};
+use crate::common::engine;
 
 fn first(tables: &[Value]) -> Version {
     let creates: Vec<_> = tables.iter().map(create).collect();
@@ -494,4 +495,55 @@ fn a_write_to_a_row_that_very_many_look_up_begins_the_migration_again() {
     books.put("a", [account(1, 9)]);
     books.finish(&two).unwrap();
     assert!(books.rows("o").iter().all(|it| it["c0"] == "9"));
+}
+
+#[test]
+fn a_rollback_loses_looked_up_values_only_if_they_cannot_be_looked_up_again() {
+    let (id, table, kind) = (0, 0, Kind::LookUp);
+    let [one, two] = [
+        Project::default().version(1),
+        Project(vec![Change { id, table, kind }]).version(2),
+    ];
+    let mut books = Books::new(&one);
+    books.put("a", [json!({"id": 1, "v": "5"})]);
+    books.put("o", [json!({"id": 1, "of": 1})]);
+    books.deploy(&two).unwrap();
+    books.deploy_with(&one, rollback()).unwrap();
+    books.deploy(&two).unwrap();
+    books.put("o", [json!({"id": 1, "of": 1, "c0": "6"})]);
+    let reason = books.deploy_with(&one, rollback()).unwrap_err();
+    assert!(reason.contains("cannot keep what o.c0 has now"), "{reason}");
+}
+
+#[test]
+fn code_for_a_field_that_another_branch_has_renamed_is_refused() {
+    let change = |id, kind| Change { id, table: 0, kind };
+    for kind in [Kind::Scale, Kind::LookUp, Kind::Fill] {
+        let renamed = Project(vec![change(0, Kind::RenameField)]).version(2);
+        let mut merged = Project(vec![change(1, kind)]).version(3);
+        merged.steps.insert(1, renamed.steps[1].clone());
+        let error = engine()
+            .compile(&merged.component())
+            .err()
+            .unwrap()
+            .to_string();
+        assert!(
+            error.contains("v, which the table lacks at this step"),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_first_step_that_lacks_a_stored_table_names_the_way_out() {
+    let mut unrecorded = Project::default().version(1);
+    unrecorded.steps.clear();
+    unrecorded.tables.push(books::table("people", &[]));
+    let mut books = Books::new(&unrecorded);
+    books.put("people", [json!({"id": 1})]);
+    let warnings = books.findings(&Project::default().version(2), Severity::Warning);
+    assert!(
+        warnings.contains("lacks people") && warnings.contains("--from books"),
+        "{warnings}"
+    );
 }

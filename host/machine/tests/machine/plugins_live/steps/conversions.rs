@@ -197,9 +197,12 @@ fn history(seed: u64, cluster_version: u32) -> Result<[usize; 2], String> {
             }
             main.push(commit);
         }
-        // The team goes on only from a commit that has production's schema version. Otherwise two conversions of one table
-        // could get one number, which nothing can tell apart.
-        if sites[0].0.info().state_version != main.last().unwrap().version.raised + 1 {
+        // The team goes on only from a commit that production has taken. Otherwise two conversions of one table could get one
+        // number, or one that never ran could be tidied away, and no cluster can see either.
+        let ((production, applied), last) = (&sites[0], main.last().unwrap());
+        if production.info().state_version != last.version.raised + 1
+            || !last.factors.is_subset(applied)
+        {
             break;
         }
     }

@@ -174,7 +174,7 @@ impl Books {
 pub(crate) fn call(arguments: [Vec<u8>; 2]) -> Command {
     Command::Call {
         principal: "test".into(),
-        plugin: None,
+        plugin: Some("books".into()),
         command: "write".into(),
         arguments: arguments.map(Into::into).into(),
         once: None,
