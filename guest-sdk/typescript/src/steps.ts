@@ -27,7 +27,12 @@ export const FUNCTION_CALL = 0xffff_ffff;
 export const stepFunctions: (MigrationFunction & { step: string })[] = [];
 
 function converting(direction: "up" | "down") {
-  return <In, Out>(table: string, input: Type<In>, output: Type<Out>, convert: (row: In) => NoInfer<Out> | undefined): MigrationFunction => ({
+  return <In, Out>(
+    table: string,
+    input: Type<In>,
+    output: Type<Out>,
+    convert: (row: In) => NoInfer<Out> | undefined,
+  ): MigrationFunction => ({
     ...fill(table, input, output, (row) => [convert(row)].filter((made) => made !== undefined)),
     direction,
   });
@@ -58,6 +63,7 @@ export function runStepFunction(key: Uint8Array, value: Uint8Array): Uint8Array[
   const called = key.length === 4 ? stepFunctions[key.reduceRight((number, byte) => number * 256 + byte, 0)] : undefined;
   if (!called) throw new Rejection("no_migration", "the plugin has no such function of a step");
   const { step, table, direction, input, output, run } = called;
-  const explain = () => new Rejection("unreadable", `a row is not of the type that \`${direction}\` of the step ${step} takes for '${table}'`);
+  const explain = () =>
+    new Rejection("unreadable", `a row is not of the type that \`${direction}\` of the step ${step} takes for '${table}'`);
   return run(decoding(() => decodeValue(input, value) as never, explain)).map((row) => encodeValue(output, row));
 }
