@@ -114,8 +114,11 @@ impl Project {
         let cluster = cluster_for_fixtures(&[])?;
         let hostctl = cluster.hostctl().timeout("2m");
         hostctl.ok(["plugin", "install", &build(directory, place.path())?])?;
-        let rows =
-            |table| hostctl.ok(["sql", "-o", "json", &format!("select * from votes.{table}")]);
+        let rows = |table| -> Result<String> {
+            let query = format!("select * from votes.{table}");
+            let printed = hostctl.ok(["sql", "-o", "json", &query])?;
+            Ok(serde_json::from_str::<serde_json::Value>(&printed)?["rows"].to_string())
+        };
         let before = rows("items")?;
 
         fs::write(
@@ -145,7 +148,7 @@ impl Project {
             "--allow-breaking",
         ])?;
         assert_eq!(rows("items")?, before.replace("\"499\"", "500"));
-        ensure!(rows("tags")?.contains('1'));
+        assert_eq!(rows("tags")?, r#"[{"id":1}]"#);
 
         hostctl.ok(["plugin", "rollback", "votes", "--allow-breaking"])?;
         assert_eq!(rows("items")?, before);

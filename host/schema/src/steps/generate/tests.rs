@@ -297,7 +297,11 @@ proptest! {
                 let Refusal::Unclear(questions) = refusal else { panic!("{refusal:?}") };
                 let Question { gone, candidates } = questions[0].clone();
                 choices = choices.rotate_left(1);
-                let is_new = if choices % 2 == 0 { request.removals.insert(gone) } else { request.renames.insert(gone, candidates[0].clone()).is_none() };
+                let is_new = if choices % 2 == 0 {
+                    request.removals.insert(gone)
+                } else {
+                    request.renames.insert(gone, candidates[0].clone()).is_none()
+                };
                 prop_assert!(is_new);
             }
             assert_recorded(&steps, &schema);
