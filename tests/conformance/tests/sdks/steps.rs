@@ -150,7 +150,8 @@ impl Project {
         assert_eq!(rows("items")?, before.replace("\"499\"", "500"));
         assert_eq!(rows("tags")?, r#"[{"id":1}]"#);
 
-        hostctl.ok(["plugin", "rollback", "votes", "--allow-breaking"])?;
+        // After a look-up, hostd counts each changed value as a loss.
+        hostctl.ok("plugin rollback votes --allow-breaking --allow-data-loss".split(' '))?;
         assert_eq!(rows("items")?, before);
         Ok(())
     }
