@@ -26,7 +26,7 @@ const SEED_BYTES_MAX: u64 = 16 << 20;
 #[command(after_help = "\
 Examples:
   hostctl migration new initial             record all tables
-  hostctl migration new cents --from shop   the first step, if the code has already changed
+  hostctl migration new cents --from shop   if the last deploy has tables or fields that no step has recorded
   hostctl migration new email --rename users.mail=email
   hostctl migration new city --convert orders --lookup customers.city
   hostctl migration new ledger --fill ledger=accounts
@@ -42,7 +42,7 @@ pub(crate) struct New {
     #[arg(long, value_name = "DIR", default_value = ".")]
     dir: PathBuf,
 
-    /// First record the tables of this deployed plugin or file, as the step `initial`
+    /// First record, as a step of its own, what this deployed plugin or file has added since the last step
     #[arg(long, value_name = "NAME|FILE")]
     from: Option<PathBuf>,
 
@@ -97,15 +97,22 @@ pub(super) fn run(global: &Global, arguments: &New) -> Result<(), Exit> {
     project.check_name(name)?;
     let request = arguments.request()?;
     let (mut steps, mut drafts) = (project.steps.clone(), Vec::new());
+    let earlier = if steps.is_empty() {
+        INITIAL.to_owned()
+    } else {
+        format!("before_{name}")
+    };
     if let Some(from) = &arguments.from {
-        if !steps.is_empty() || name == INITIAL {
+        if name == earlier {
             return Err(Exit::Usage(format!(
-                "--from writes a project's first step, `{INITIAL}`; leave it out if there are steps, and give the second step another name"
+                "--from writes the step `{INITIAL}`; give the second step another name"
             )));
         }
-        let initial = draft(&[], &schema::load(global, from)?, Request::default())?;
-        steps.push(initial.step.clone());
-        drafts.push((INITIAL, initial));
+        project.check_name(&earlier)?;
+        let deployed =
+            generate::catch_up(&steps, &schema::load(global, from)?).map_err(Exit::Usage)?;
+        steps.extend((!deployed.step.tables.is_empty()).then(|| deployed.step.clone()));
+        drafts.push((&*earlier, deployed));
     }
     drafts.push((
         name,

@@ -265,10 +265,9 @@ impl Upgrade<'_> {
             return function;
         }
         let raise = self.language.raise_state_version(self.state_version);
-        match (kind, self.chain) {
+        match kind {
             _ if !self.knows_steps => format!("{raise} and {function}"),
-            ("table", Some(_)) => "write a step with `hostctl migration new NAME`".into(),
-            ("table", None) => format!(
+            "table" => format!(
                 "write a step with `hostctl migration new NAME --from {}`",
                 self.next.name
             ),

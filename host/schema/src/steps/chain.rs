@@ -120,6 +120,8 @@ pub(super) struct Flow {
 struct Builder<'a> {
     steps: &'a Steps,
     direction: Direction,
+    /// The position of its oldest step.
+    first: usize,
     schema: Schema,
     flows: Vec<Flow>,
     /// The tables of the running version that a step erases, also those that an earlier version has removed.
@@ -138,6 +140,7 @@ impl Chain {
         let mut builder = Builder {
             steps,
             direction,
+            first: range.start,
             schema: new.clone(),
             flows: old.tables.iter().map(|it| Flow::stored(old, it)).collect(),
             erased: BTreeSet::new(),
@@ -403,6 +406,7 @@ impl Builder<'_> {
         if !is_up {
             sides.reverse();
             stages.reverse();
+            self.aim_at_earlier_version(number, change, &mut sides);
         }
         let ([before, after], [(mut stage, input), (mut back, back_input)]) = (sides, stages);
         let has = |fields: &[Field], name: &str| fields.iter().any(|it| it.name == name);
@@ -537,6 +541,39 @@ impl Builder<'_> {
         flow.lanes
             .iter_mut()
             .for_each(|it| it.stages.push(stage.clone()));
+    }
+
+    /// A step also records changes that were deployed before it. Taking it back must leave those, so a field gets the form that
+    /// the earlier version has, unless another step is still to change it.
+    fn aim_at_earlier_version(
+        &self,
+        number: usize,
+        change: &TableChange,
+        [from, to]: &mut [Vec<Field>; 2],
+    ) {
+        let (mut name, mut later) = (change.old_name(), BTreeSet::new());
+        for step in self.steps.all[self.first..number].iter().rev() {
+            if let Some(change) = step.tables.iter().find(|it| it.table == name) {
+                later.extend(change.before.iter().chain(&change.after).map(|it| &it.name));
+                name = change.old_name();
+            }
+        }
+        let table = self.schema.table(name);
+        let Some(table) = table.filter(|_| change.action == TableAction::Change) else {
+            return;
+        };
+        let is_renamed = |name: &String| {
+            change
+                .rename
+                .iter()
+                .any(|it| it.1 == name && !it.0.contains('.'))
+        };
+        let added = from.iter().filter(|it| !is_renamed(&it.name));
+        let names: BTreeSet<_> = added.chain(&*to).map(|it| it.name.clone()).collect();
+        for name in names.iter().filter(|it| !later.contains(it)) {
+            to.retain(|it| it.name != *name);
+            to.extend(self.schema.field(table, name).cloned());
+        }
     }
 
     /// A stage without its fields and look-ups, and the fields that its function takes.

@@ -14,13 +14,32 @@ pub(super) type OldNames = BTreeMap<String, String>;
 pub(super) struct Conform<'a> {
     pub(super) schema: &'a Schema,
     pub(super) old_names: &'a OldNames,
+    /// Whether it sorts the entries of maps, whose order depends on who has written them.
+    pub(super) sorts: bool,
 }
 
 impl Schema {
     /// A record with exactly these fields, in their order and with their defaults. So equal rows have equal bytes.
     pub(super) fn conform(&self, fields: &[Field], row: &[u8]) -> Result<Vec<u8>, Invalid> {
-        let (schema, old_names) = (self, &OldNames::new());
-        Conform { schema, old_names }.row(fields, row)
+        let (schema, old_names, sorts) = (self, &OldNames::new(), false);
+        Conform {
+            schema,
+            old_names,
+            sorts,
+        }
+        .row(fields, row)
+    }
+
+    /// The same, only for a comparison, with the entries of maps in one order.
+    pub(super) fn comparable(&self, fields: &[Field], row: &[u8]) -> Vec<u8> {
+        let (schema, old_names, sorts) = (self, &OldNames::new(), true);
+        let sorted = Conform {
+            schema,
+            old_names,
+            sorts,
+        }
+        .row(fields, row);
+        sorted.unwrap_or_else(|_| row.to_vec())
     }
 }
 
@@ -105,6 +124,22 @@ impl Conform<'_> {
                 out.extend(tag(&variant.name));
                 let ty = variant.ty.as_ref();
                 return ty.map_or(Ok(()), |ty| self.value(ty, value, (&path, depth + 1), out));
+            }
+            Type::Map(key, value) if self.sorts => {
+                let mut entries = Vec::new();
+                while !bytes.is_empty() {
+                    let mut entry = Vec::new();
+                    for ty in [key, value] {
+                        let item = take_child(&mut bytes)?;
+                        push_child(&mut entry, |out| {
+                            self.value(ty, item, (path, depth + 1), out)
+                        })?;
+                    }
+                    entries.push(entry);
+                }
+                entries.sort();
+                out.extend(entries.concat());
+                return Ok(());
             }
             ty @ (Type::List(_) | Type::Map(..) | Type::Tuple(_)) => {
                 for (name, ty) in paths::members((self.schema, ty)).iter().cycle() {

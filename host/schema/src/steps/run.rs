@@ -159,7 +159,8 @@ impl Chain {
     fn unfit(&self, invalid: &Invalid) -> String {
         let advice = match self.direction {
             Direction::Up => {
-                "change such rows first, or in a step that `hostctl migration new NAME --convert TABLE` writes"
+                "change such rows first. To do that with code, delete the pending step that records this change, if there is one, \
+                 and write it with `hostctl migration new NAME --convert TABLE`"
             }
             Direction::Down => "change or delete such rows, and roll back again",
         };
@@ -220,6 +221,7 @@ impl<E: From<String>> Run<'_, E> {
         let conform = Conform {
             schema: &self.chain.schema,
             old_names: &stage.old_names,
+            sorts: false,
         };
         let Some((function, set)) = &stage.function else {
             let row = conform.row(&stage.after, row);
@@ -265,9 +267,12 @@ impl<E: From<String>> Run<'_, E> {
         };
         let table = &stage.table;
         let problem = match again.as_deref() {
+            Ok([again]) if again == old => return Ok(()),
             Ok([again]) => {
-                let differs =
-                    |it: &&Field| value::field(old, &it.name) != value::field(again, &it.name);
+                let rows = [old, again].map(|it| self.chain.schema.comparable(&back.after, it));
+                let differs = |it: &&Field| {
+                    value::field(&rows[0], &it.name) != value::field(&rows[1], &it.name)
+                };
                 let is_dropped = |it: &&Field| {
                     is_up
                         && stage
@@ -281,7 +286,8 @@ impl<E: From<String>> Run<'_, E> {
                 }
                 match differing.find(|it| !is_dropped(it)).map(|it| &it.name) {
                     Some(field) if is_up => format!(
-                        "`down` does not restore {table}.{field}. Correct it. If the old values need not come back, add \
+                        "`down` does not restore {table}.{field}. Correct it, or `up` if that loses a part of the value, as it does \
+                         with inner fields that its types lack. If the old values need not come back, add \
                          \"drops\": [\"{field}\"] to the table in the step's JSON file; if there is no way back, remove `down`"
                     ),
                     Some(field) => format!("the old version cannot keep what {table}.{field} has now"),

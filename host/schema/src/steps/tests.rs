@@ -95,3 +95,27 @@ fn a_cluster_must_have_run_the_first_steps_of_a_version() {
         );
     }
 }
+
+#[test]
+fn the_order_of_a_map_makes_no_difference_for_the_way_back() {
+    let (schema, field) = (
+        Schema::default(),
+        json!({"name": "stock", "type": {"map": ["u8", "u8"]}}),
+    );
+    let fields: Vec<crate::Field> = vec![serde_json::from_value(field).unwrap()];
+    let comparable = |entries: [[u8; 2]; 2]| {
+        let mut row = crate::value::tag("stock").to_vec();
+        let write = |out: &mut Vec<u8>| {
+            entries.concat().iter().try_for_each(|it| {
+                crate::value::push_child(out, |out| {
+                    out.push(*it);
+                    Ok(())
+                })
+            })
+        };
+        crate::value::push_child(&mut row, write).unwrap();
+        schema.comparable(&fields, &row)
+    };
+    assert_eq!(comparable([[1, 5], [2, 6]]), comparable([[2, 6], [1, 5]]));
+    assert_ne!(comparable([[1, 5], [2, 6]]), comparable([[2, 5], [1, 6]]));
+}

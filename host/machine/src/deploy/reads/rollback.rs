@@ -51,8 +51,8 @@ impl Rollback {
         }
         let Some(deploy) = history.deploys.pop() else {
             let message = format!(
-                "{name} has no deploy to take back: the cluster remembers the last {DEPLOYS_MAX}, but not the first. To remove the \
-                 application, deploy an app.toml with only its `name`"
+                "{name} has no deploy to take back: the cluster remembers the last {DEPLOYS_MAX}, but not the first. `hostctl plugin \
+                 rollback NAME` takes back one plugin. To remove the application, deploy an app.toml with only its `name`"
             );
             return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
         };

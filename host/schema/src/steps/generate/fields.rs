@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Drafter, Question, are_alike};
+use super::{BECOMES_OPTIONAL, Drafter, IS_NEW, Question, are_alike};
 use crate::compare::type_name;
 use crate::paths::within;
 use crate::{Field, Schema, Table, Type, Variant};
@@ -88,7 +88,7 @@ impl<'d, 'a> Comparison<'d, 'a> {
             let effect = if needs_code {
                 "is new and required, so it needs code"
             } else {
-                "is new"
+                IS_NEW
             };
             self.note(&join(path, &after.name), effect);
             pairs.push((None, Some(after)));
@@ -133,7 +133,7 @@ impl<'d, 'a> Comparison<'d, 'a> {
             self.note(
                 path,
                 if new.1 {
-                    "becomes optional"
+                    BECOMES_OPTIONAL
                 } else {
                     "becomes required"
                 },

@@ -22,6 +22,11 @@ pub use squash::squash;
 /// The origin of the plugin's own types, beside those of the steps.
 const CURRENT: &str = "current";
 
+/// The ends of the effects that take nothing away.
+const IS_NEW: &str = "is new";
+const IS_NEW_TABLE: &str = "is a new table";
+const BECOMES_OPTIONAL: &str = "becomes optional";
+
 /// What the author says about a step, as the options of `hostctl migration new` do.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
@@ -111,6 +116,28 @@ pub fn draft(steps: &[Step], current: &Schema, request: &Request) -> Result<Draf
         effects: drafter.effects,
         step: frozen::step(&schema, changes),
     })
+}
+
+/// The step that records what a deployed version has added since the last step.
+///
+/// # Errors
+/// The version differs from the recorded tables in another way, as it does if it lacks a step.
+pub fn catch_up(steps: &[Step], deployed: &Schema) -> Result<Draft, String> {
+    let only_adds = |draft: &Draft| {
+        let mut effects = draft.effects.iter();
+        effects.all(|it| {
+            it.ends_with(IS_NEW) || it.ends_with(IS_NEW_TABLE) || it.ends_with(BECOMES_OPTIONAL)
+        })
+    };
+    match draft(steps, deployed, &Request::default()) {
+        Ok(draft) if only_adds(&draft) => Ok(draft),
+        Err(Refusal::Wrong(problem)) => Err(problem),
+        _ => Err(
+            "--from: that version differs from the recorded tables by more than additions. If it lacks a step, deploy that step \
+             first, or delete it if no cluster has run it. Otherwise leave out --from"
+                .into(),
+        ),
+    }
 }
 
 struct Drafter<'a> {
@@ -242,7 +269,7 @@ impl<'a> Drafter<'a> {
         change.key.clone_from(&table.key);
         change.after = self.schema.row_fields(table).to_vec();
         let Some(source) = self.request.fills.get(name) else {
-            self.effects.push(format!("{name} is a new table"));
+            self.effects.push(format!("{name} {IS_NEW_TABLE}"));
             return Ok(());
         };
         let source = self.recorded(source).ok_or_else(|| {
@@ -389,7 +416,7 @@ impl<'a> Drafter<'a> {
         check(
             "rename",
             request.renames.keys().collect(),
-            "the steps have recorded no such name, or the plugin lacks the new one",
+            "the steps have recorded no such name, or the plugin lacks the new one; if it was deployed without a step, add --from PLUGIN",
         )?;
         check(
             "remove",

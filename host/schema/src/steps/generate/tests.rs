@@ -158,6 +158,19 @@ fn a_field_that_code_may_make_of_another_is_asked_about() {
 }
 
 #[test]
+fn only_the_additions_of_a_deployed_version_are_recorded() {
+    let [few, more] = [json!({}), json!({"note": {"option": "text"}})].map(users);
+    let mut steps = Vec::new();
+    add(&mut steps, &few, &Request::default()).unwrap();
+    assert_eq!(
+        catch_up(&steps, &more).unwrap().effects,
+        ["users.note is new"]
+    );
+    add(&mut steps, &more, &Request::default()).unwrap();
+    assert!(catch_up(&steps, &few).is_err());
+}
+
+#[test]
 fn a_rename_in_a_type_that_contains_itself_needs_code() {
     let [old, new] = ["oak", "elm"].map(|it| users(json!({"tree": {"ref": it}})));
     let drafted = between(&old, &new, &renaming(&[("users.tree.oak", "elm")]));

@@ -547,3 +547,27 @@ fn a_first_step_that_lacks_a_stored_table_names_the_way_out() {
         "{warnings}"
     );
 }
+
+#[test]
+fn a_rollback_keeps_a_field_that_was_deployed_before_a_step_recorded_it() {
+    let (note, remark) = (
+        member("note", json!({"option": "i64"})),
+        member("remark", json!({"option": "i64"})),
+    );
+    let with = |number, field: &Value| Version {
+        number,
+        tables: vec![table("t", std::slice::from_ref(field))],
+        ..first(&[table("t", &[])])
+    };
+    let (one, mut two) = (with(1, &note), with(2, &remark));
+    two.steps.extend([
+        json!({"name": "1_before", "tables": [{"table": "t", "after": [note]}]}),
+        json!({"name": "2_remark", "tables": [{"table": "t", "rename": {"note": "remark"}, "before": [note], "after": [remark]}]}),
+    ]);
+    let (mut books, row) = (Books::new(&one), json!({"id": 1, "note": "5"}));
+    books.put("t", [row.clone()]);
+    books.deploy(&two).unwrap();
+    assert_eq!(books.rows("t"), [json!({"id": 1, "remark": "5"})]);
+    books.deploy_with(&one, rollback()).unwrap();
+    assert_eq!(books.rows("t"), [row]);
+}
