@@ -52,7 +52,7 @@ pub(crate) async fn run(
     Ok(())
 }
 
-/// The plugin has so many accounts with an index, and as many rows that refer to them.
+/// Measures on `rows` accounts with an index, and the same number of rows that refer to them.
 async fn measure(client: &Client, rows: u32) -> Result<Figures> {
     let mut figures = Figures::new(format!("{} rows", count(rows.into())));
     let version = |project: &Project| Version {

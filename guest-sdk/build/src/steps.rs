@@ -136,6 +136,14 @@ pub fn read(project: &Path, language: Language) -> Result<Vec<StepFiles>> {
         files(&directory, extension).with_context(|| format!("cannot read {}", directory.display()))
     };
     let (documents, code) = (list("json")?, list(extension(language))?);
+    let has_number = |file: &PathBuf| {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with(|it: char| it.is_ascii_digit())
+    };
+    // A project without steps may have a module of this name, as for its conversions.
+    if documents.is_empty() && !code.iter().any(has_number) {
+        return Ok(Vec::new());
+    }
     let has_document = |file: &&PathBuf| documents.contains(&file.with_extension("json"));
     if let Some(file) = code.iter().find(|file| !has_document(file)) {
         bail!(
@@ -294,6 +302,11 @@ mod tests {
             fs::write(directory.join(name.replace('*', CENTS)), text).unwrap();
         }
         read(project.path(), Language::TypeScript)
+    }
+
+    #[test]
+    fn a_module_named_migrations_is_no_step() {
+        assert!(read_files(&[("index.ts", "")]).unwrap().is_empty());
     }
 
     #[test]

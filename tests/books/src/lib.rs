@@ -237,7 +237,7 @@ impl Project {
 /// A write of a client.
 #[derive(Clone, Copy, Debug)]
 pub enum Write {
-    /// Gives the account with this id in this table so many units.
+    /// Sets the units of an account. It has the table, the id and the units.
     Account(usize, u32, i64),
     /// Deletes an account, with the rows that refer to it.
     Delete(usize, u32),
