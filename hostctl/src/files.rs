@@ -159,8 +159,9 @@ mod tests {
     #[test]
     fn each_file_of_each_command_has_a_type_that_takes_a_dash() {
         // The command reads these itself, or they name files on the nodes.
-        const OTHERS: [&str; 7] = [
+        const OTHERS: [&str; 8] = [
             "to",
+            "seed",
             "from_file",
             "secret_headers",
             "sign_with",

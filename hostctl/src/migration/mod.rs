@@ -10,9 +10,9 @@ use crate::exit::Exit;
 #[derive(Debug, clap::Subcommand)]
 #[command(after_help = "\
 Examples:
-  hostctl migration new cents      write the step for what has changed in the plugin's tables
+  hostctl migration new cents      write the step for the changed tables
   hostctl migration status         show which steps the cluster has run
-  hostctl migration squash cents   replace the steps up to this one by one file")]
+  hostctl migration squash cents   merge the steps up to this one")]
 pub(crate) enum Command {
     /// Write the step that leads to the plugin's current tables
     New(new::New),

@@ -26,7 +26,7 @@ const SEED_BYTES_MAX: u64 = 16 << 20;
 #[command(after_help = "\
 Examples:
   hostctl migration new initial             record all tables
-  hostctl migration new cents --from shop   if the last deploy has tables or fields that no step has recorded
+  hostctl migration new cents --from shop   first record what the cluster runs
   hostctl migration new email --rename users.mail=email
   hostctl migration new city --convert orders --lookup customers.city
   hostctl migration new ledger --fill ledger=accounts
@@ -169,7 +169,10 @@ impl New {
 }
 
 fn read_rows(file: &Path) -> Result<Vec<Value>, Box<dyn std::error::Error>> {
-    let content = hostd_files::read(file, SEED_BYTES_MAX)?;
+    let content = match files::Source(file.to_owned()).standard()? {
+        Some(input) => hostd_files::read_from(input, SEED_BYTES_MAX)?,
+        None => hostd_files::read(file, SEED_BYTES_MAX)?,
+    };
     let mut rows = Vec::new();
     for value in serde_json::Deserializer::from_str(&text::decode(&content)?).into_iter() {
         let advice = "give a JSON array or JSON lines, as `hostctl table export --format jsonl` writes them; CSV is only for \

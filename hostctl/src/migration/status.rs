@@ -16,8 +16,8 @@ use crate::{connect, output, run_here};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  hostctl migration status                 compare the cluster with the plugin in this directory
-  hostctl migration status --plugin shop   only list what the cluster has run
+  hostctl migration status                 compare the cluster with this project
+  hostctl migration status --plugin shop   list what the cluster has run
 
 A step is `ran`, `pending`, `edited` after it ran, or `missing` in the project. INDEX is the log entry with which it took effect. \
 Exit codes: 0 the project can be deployed; 4 its steps do not begin with those of the cluster.")]

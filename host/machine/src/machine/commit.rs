@@ -13,7 +13,7 @@ use super::logs::Cause;
 use crate::Fault;
 use crate::data::keyspace::databases::{Database, Selection};
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::commands::convert::Halt;
+use crate::plugins::migrations::halt::Halt;
 use crate::plugins::writers;
 use crate::sandbox::{Event, Writer};
 use crate::state::Counted;

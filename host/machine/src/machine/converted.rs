@@ -13,8 +13,9 @@ use super::effects::{Changed, ChangedKind, Changes, Effects, transition};
 use super::{CallRecord, Replay};
 use crate::Fault;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::commands::convert::{Converter, Halt, in_space};
-use crate::plugins::migrations::{Accounting, Moving, history};
+use crate::plugins::migrations::commands::convert::Converter;
+use crate::plugins::migrations::halt::Halt;
+use crate::plugins::migrations::{Accounting, Moving, chains, in_space};
 use crate::sandbox::Plugin;
 use crate::time::Moment;
 
@@ -43,7 +44,7 @@ impl Replay {
             return Ok(Ok(false));
         };
         let chain =
-            (!next.has_steps_of(&old.plugin)).then(|| history::chain_between(&old.plugin, next));
+            (!next.has_steps_of(&old.plugin)).then(|| chains::chain_between(&old.plugin, next));
         let chain = match chain {
             Some(None) => return Ok(Err("the version lacks a step that had run then".into())),
             Some(Some(chain)) if !chain.is_idle() => Some(Arc::new(chain)),

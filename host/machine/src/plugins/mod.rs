@@ -5,6 +5,7 @@
 pub(crate) mod catalogue;
 mod commands;
 pub(crate) mod gate;
+pub(crate) mod history;
 pub(crate) mod invariants;
 pub(crate) mod logs;
 pub(crate) mod migrations;

@@ -8,7 +8,7 @@ use hostd_protocol::{
 use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::catalogue::{Installed, Record};
-use super::migrations::history::History;
+use super::history::History;
 use super::migrations::{self, Phase};
 use super::writers::{self, Takeover};
 use crate::Fault;

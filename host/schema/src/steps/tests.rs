@@ -56,7 +56,7 @@ fn a_wrong_step_is_refused_with_its_name_and_the_way_out() {
         ),
         (
             vec![json!({"table": "users", "seed": [{"id": 1}]})],
-            "seed row 1: mail is missing",
+            "seed row 1: `mail` is missing",
         ),
         (
             vec![json!({"table": "users", "seed": [{"id": 1, "mail": ""}, {"id": 1, "mail": ""}]})],

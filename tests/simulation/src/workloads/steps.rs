@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use books::{Change, Kind, Model, Project, Version};
 use hostd_client::{CallError, CallOptions, RejectionCode, TableQuery, UpgradeOptions};
-use hostd_protocol::hex;
+use hostd_protocol::{PluginChange, hex};
 use tokio::time::sleep;
 
 use super::invariants::insist;
@@ -53,11 +53,7 @@ pub(crate) fn prepare(fixtures: &mut Fixtures) -> Result<()> {
                 .map(|(id, &(kind, table))| Change { id, table, kind })
                 .collect(),
         );
-        // A few rows then take several entries of the log.
-        let version = Version {
-            burn: 100_000,
-            ..project.version(number)
-        };
+        let version = project.version(number);
         let component = version.component();
         let digest = fixtures.engine.compile(&component)?.digest();
         fixtures.books.push(Arc::new(Commit {
@@ -160,6 +156,14 @@ impl Steps {
                     other.and_then(|it| it.failed)
                 ),
             }
+        }
+        if running.is_none() {
+            // A few rows then take several entries of the log.
+            let limit = PluginChange::Limit {
+                plugin: Some(PLUGIN.into()),
+                values: vec![("fuel_per_command".into(), Some(1_000_000))],
+            };
+            insist(|| client.change_plugins(limit.clone())).await?;
         }
         let steps = commit.project.0.len().abs_diff(state.model.project.0.len());
         user.counters.add(

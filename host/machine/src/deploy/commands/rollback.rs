@@ -12,7 +12,7 @@ use crate::deploy::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, 
 use crate::deploy::records;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Catalogue;
-use crate::plugins::migrations::history as migrations;
+use crate::plugins::history as migrations;
 use crate::sandbox::Event;
 use crate::sites;
 use crate::time::Moment;

@@ -2,8 +2,9 @@
 //!
 //! Except for `commands`, it must not know: how a state is migrated.
 
+pub(crate) mod chains;
 pub(crate) mod commands;
-pub(crate) mod history;
+pub(crate) mod halt;
 pub(crate) mod patch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -478,7 +479,7 @@ pub(crate) fn load(
         let chain = row.stepping.as_ref().map(|_| {
             let chain = catalogue
                 .by_id(id)
-                .and_then(|it| history::chain_between(&it.plugin, &plugin));
+                .and_then(|it| chains::chain_between(&it.plugin, &plugin));
             chain
                 .map(Arc::new)
                 .ok_or_else(|| Fault::Corrupt("a migration without its steps".into()))
@@ -527,4 +528,11 @@ pub(crate) fn set_report(
         writes.insert(key, row);
     }
     Ok(())
+}
+
+/// The key of a plugin's row in a key space.
+pub(crate) fn in_space(space: u32, key: &[u8]) -> Key {
+    let mut buffer = Vec::with_capacity(5 + key.len());
+    hostd_store::data_key(&mut buffer, space, key);
+    buffer.as_slice().into()
 }

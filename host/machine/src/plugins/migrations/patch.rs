@@ -7,7 +7,7 @@ use hostd_schema::steps::{Chain, Work};
 use hostd_store::{Layers, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::Moving;
-use super::commands::convert::in_space;
+use super::in_space;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::tables::indexes::Indexes;

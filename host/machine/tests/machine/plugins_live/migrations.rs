@@ -48,7 +48,7 @@ fn a_state_is_migrated_key_by_key_while_writes_go_on() {
     );
     let message = refused.message;
     assert!(
-        message.contains("cannot be undone: upgrade to a version that reads 2"),
+        message.contains("cannot be undone: if the code is right for the converted data"),
         "{message}"
     );
     cluster.others_agree();

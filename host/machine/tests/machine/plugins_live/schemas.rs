@@ -228,7 +228,7 @@ fn a_version_that_would_misread_rows_is_refused_until_there_are_none() {
     );
     for part in [
         "table orders, field total changes from u32 to text",
-        "#[migrate_key(table = \"orders\")]",
+        "`hostctl migration new NAME --from orders`",
     ] {
         assert!(refused.message.contains(part), "{}", refused.message);
     }
@@ -267,11 +267,10 @@ fn a_rollback_is_checked_against_what_was_written_and_its_indexes_are_rebuilt() 
     assert_eq!(info(&cluster).keys, 4 * 29 + 1);
 
     cluster.call("cancel 4").unwrap();
-    let misread = findings(&cluster, "orders", Severity::Misreads);
-    assert_eq!(
-        misread,
-        ["table orders, field status lacks the variant cancelled"]
-    );
+    // A rollback checks each row. Another activation of the version does not.
+    let checked =
+        "table orders, field status lacks the variant cancelled; each row is checked for that";
+    assert!(findings(&cluster, "orders", Severity::Safe).contains(&checked.into()));
     let refused = cluster.one(activate(file("orders"))).unwrap_err();
     assert!(
         refused.message.contains("version 1.1.0 has stored it"),

@@ -21,7 +21,7 @@ use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::settings;
 use crate::logins::Logins;
-use crate::plugins::migrations::history::{History, Review};
+use crate::plugins::history::{History, Review};
 use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::uploads;
 use crate::plugins::writers::Takeover;

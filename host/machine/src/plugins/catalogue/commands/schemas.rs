@@ -10,7 +10,7 @@ use super::Plugins;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes, Prefix};
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::history::{self, History, Review};
+use crate::plugins::history::{self, History, Review};
 use crate::plugins::migrations::{self, Accounting, Moving, Stepping, patch};
 use crate::plugins::writers::{self, Takeover};
 use crate::sandbox::Plugin;

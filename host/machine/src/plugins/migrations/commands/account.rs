@@ -8,11 +8,13 @@ use hostd_schema::{Ledger, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::Migrator;
-use super::convert::{Converter, Halt, in_space};
+use super::convert::Converter;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::tables::indexes::Indexes;
 use crate::plugins::catalogue::Installed;
+use crate::plugins::migrations::halt::Halt;
+use crate::plugins::migrations::in_space;
 use crate::plugins::migrations::{self, Moving, Phase};
 
 impl Migrator<'_> {

@@ -8,61 +8,20 @@ use hostd_protocol::cause::MigrationFailure;
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::{Access, Rejection};
 use hostd_schema::{Language, Ledger, Table, Transition};
-use hostd_store::{Key, Layers, Value, Writes, data_key, space_prefix};
+use hostd_store::{Key, Layers, Value, Writes, space_prefix};
 
 use super::Migrator;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes};
 use crate::data::tables::refusals;
 use crate::plugins::catalogue::Installed;
-use crate::plugins::migrations::{self, Accounting, Moving, Phase};
+use crate::plugins::migrations::halt::{Halt, Restart};
+use crate::plugins::migrations::{self, Accounting, Moving, Phase, in_space};
 use crate::sandbox::{CommandTime, Generator, GuestPair};
 use crate::state::backoffs::TURN_FUEL;
 
 /// A key and its value.
 pub(crate) type Pair = (Key, Value);
-
-/// Why a migration does not go on.
-pub(crate) enum Halt {
-    /// It fails on every replica, for this reason.
-    Failed(String),
-    /// It has to begin again. Only one with steps does.
-    Restart(Restart),
-    Fault(Fault),
-}
-
-/// Why a migration begins again.
-pub(crate) enum Restart {
-    /// Its changes do not fit into a patch.
-    Copy,
-    /// A write has changed a row that more rows look up than one command can convert again.
-    Dependents,
-}
-
-impl Halt {
-    /// Why the migration fails, if it cannot begin again.
-    pub(crate) fn into_reason(self) -> Result<String, Fault> {
-        match self {
-            Self::Failed(reason) => Ok(reason),
-            Self::Restart(_) => Ok("writes keep changing rows that very many others look up; look up fewer fields, or \
-                                    deploy while these stay as they are"
-                .into()),
-            Self::Fault(fault) => Err(fault),
-        }
-    }
-}
-
-impl From<Fault> for Halt {
-    fn from(fault: Fault) -> Self {
-        Self::Fault(fault)
-    }
-}
-
-impl From<String> for Halt {
-    fn from(reason: String) -> Self {
-        Self::Failed(reason)
-    }
-}
 
 /// Converts rows for one step of a migration, or for one command.
 pub(crate) struct Converter<'a, 'm> {
@@ -542,13 +501,6 @@ fn borrowed(pairs: &[Pair]) -> Vec<hostd_schema::Pair<'_>> {
         .iter()
         .map(|(key, value)| (&**key, &**value))
         .collect()
-}
-
-/// The key of a plugin's row in a key space.
-pub(crate) fn in_space(space: u32, key: &[u8]) -> Key {
-    let mut buffer = Vec::with_capacity(5 + key.len());
-    data_key(&mut buffer, space, key);
-    buffer.as_slice().into()
 }
 
 /// A row's key as the plugin knows it.

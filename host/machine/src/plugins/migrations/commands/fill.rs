@@ -5,11 +5,11 @@
 
 use hostd_store::{Key, Writes, space_prefix};
 
-use super::convert::Halt;
 use super::{Migrator, is_last_step, rows_after};
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes};
 use crate::plugins::catalogue::Installed;
+use crate::plugins::migrations::halt::Halt;
 use crate::plugins::migrations::{Moving, Phase};
 
 impl Migrator<'_> {

@@ -4,9 +4,9 @@ use hostd_protocol::migration::MigrationVerdict;
 use hostd_protocol::{Outcome, Reply};
 
 use super::Migrator;
-use super::convert::Halt;
 use crate::Fault;
 use crate::plugins::catalogue::Installed;
+use crate::plugins::migrations::halt::Halt;
 use crate::plugins::migrations::{Gate, Moving};
 
 impl Migrator<'_> {

@@ -30,11 +30,12 @@ use crate::machine::commit::Ran;
 use crate::machine::logs::Cause;
 use crate::plugins::catalogue::commands::{Plugins, refuse};
 use crate::plugins::catalogue::{Catalogue, Installed};
+use crate::plugins::migrations::halt::{Halt, Restart};
 use crate::plugins::writers::Takeover;
 use crate::sandbox::{Finished, Instance, Task};
 use crate::state::backoffs::Backoffs;
 use crate::state::context::Context;
-use convert::{Converter, Halt, Pair, Restart};
+use convert::{Converter, Pair};
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
 const STEP_ROWS: usize = 1_000;

@@ -11,11 +11,13 @@ use hostd_schema::{End, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::Migrator;
-use super::convert::{Converter, Halt, Pair, Restart, in_space};
+use super::convert::{Converter, Pair};
 use crate::Fault;
 use crate::data::keyspace::databases::Moved;
 use crate::data::tables::references::Check;
 use crate::plugins::catalogue::{Catalogue, Installed, Record};
+use crate::plugins::migrations::halt::{Halt, Restart};
+use crate::plugins::migrations::in_space;
 use crate::plugins::migrations::{Accounting, Moving, patch};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;

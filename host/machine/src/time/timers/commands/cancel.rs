@@ -8,7 +8,7 @@ use hostd_store::Writes;
 
 use crate::Fault;
 use crate::machine::Machine;
-use crate::plugins::migrations::commands::convert::in_space;
+use crate::plugins::migrations::in_space;
 use crate::time::Moment;
 use crate::time::timers;
 

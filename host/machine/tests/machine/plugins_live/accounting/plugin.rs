@@ -103,7 +103,11 @@ impl Version {
         let migrates = by_key | u32::from(!self.writes.is_empty());
         let rest = [self.state_version, 0, 0, from, migrates, by_key, command, 1];
         let description = data.words(&[&name, &version, &name, &rest]);
-        let mut schema = json!({"tables": self.tables, "conversions": self.conversions, "invariants": self.invariants});
+        let mut conversions = self.conversions.clone();
+        for conversion in conversions.iter_mut().filter(|it| it["from"].is_null()) {
+            conversion["from"] = json!([self.state_version - 1]);
+        }
+        let mut schema = json!({"tables": self.tables, "conversions": conversions, "invariants": self.invariants});
         if self.converts_only_listed {
             schema["converts_only_listed"] = true.into();
         }

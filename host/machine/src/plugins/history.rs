@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::RanStep;
-use hostd_schema::steps::{Chain, Direction, Standing, Steps};
+use hostd_schema::steps::{Chain, Standing, Steps};
 use hostd_schema::{Declarations, Finding, Once, Past, Report, Schema, Severity};
 use hostd_store::{Key, Layers, Table, Writes, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
 use crate::plugins::catalogue::{Catalogue, Record};
+use crate::plugins::migrations::chains::{backward, forward};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
 use crate::time::Moment;
@@ -57,32 +58,6 @@ fn declarations(plugin: &Plugin) -> Declarations<'_> {
         migrates: &description.migrates_state_versions,
         converts_only_listed: plugin.converts_only_listed,
     }
-}
-
-/// The way from one version's rows to another's, if the steps of one begin with those of the other.
-pub(crate) fn chain_between(old: &Plugin, new: &Plugin) -> Option<Chain> {
-    let ran: Vec<_> = old.steps.names().map(|it| it.0).collect();
-    match new.steps.standing(&ran) {
-        Standing::Pending(first) => Some(forward(old.schema(), new, first)),
-        Standing::Ahead(undone) => Some(backward(old, new, undone.len())),
-        Standing::Diverged { .. } => None,
-    }
-}
-
-#[hostd_planted::site("repeat-step", "skip-step")]
-fn forward(old: &Schema, new: &Plugin, first: usize) -> Chain {
-    let (code, range) = ((&*new.steps, &**new.schema()), first..new.steps.all().len());
-    Chain::new([old, new.schema()], code, range, Direction::Up)
-}
-
-/// Takes back the last `count` steps.
-fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
-    let end = old.steps.all().len();
-    let (code, range) = (
-        (&*old.steps, &**old.schema()),
-        end.saturating_sub(count)..end,
-    );
-    Chain::new([old.schema(), new.schema()], code, range, Direction::Down)
 }
 
 fn finding(severity: Severity, step: &str, change: &str, advice: &str) -> Finding {

@@ -1,0 +1,32 @@
+//! Chooses the steps that lie between two versions.
+
+use hostd_schema::Schema;
+use hostd_schema::steps::{Chain, Direction, Standing};
+
+use crate::sandbox::Plugin;
+
+/// The way from one version's rows to another's, if the steps of one begin with those of the other.
+pub(crate) fn chain_between(old: &Plugin, new: &Plugin) -> Option<Chain> {
+    let ran: Vec<_> = old.steps.names().map(|it| it.0).collect();
+    match new.steps.standing(&ran) {
+        Standing::Pending(first) => Some(forward(old.schema(), new, first)),
+        Standing::Ahead(undone) => Some(backward(old, new, undone.len())),
+        Standing::Diverged { .. } => None,
+    }
+}
+
+#[hostd_planted::site("repeat-step", "skip-step")]
+pub(crate) fn forward(old: &Schema, new: &Plugin, first: usize) -> Chain {
+    let (code, range) = ((&*new.steps, &**new.schema()), first..new.steps.all().len());
+    Chain::new([old, new.schema()], code, range, Direction::Up)
+}
+
+/// Takes back the last `count` steps.
+pub(crate) fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
+    let end = old.steps.all().len();
+    let (code, range) = (
+        (&*old.steps, &**old.schema()),
+        end.saturating_sub(count)..end,
+    );
+    Chain::new([old.schema(), new.schema()], code, range, Direction::Down)
+}
