@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 
 use books::{Change, Kind, Model, PRIMES, Project};
+use hostd_protocol::PluginChange;
 use hostd_protocol::migration::UpgradeOptions;
 use rand_xoshiro::Xoshiro256PlusPlus;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 use super::super::accounting::cancel;
+use super::super::cluster::change;
 use super::{Books, losing, rollback};
 
 const KINDS: [Kind; 10] = [
@@ -217,6 +219,17 @@ impl Team {
             };
             let advice = if refusal.contains("cancelled by") {
                 "again"
+            } else if refusal.starts_with("fuel_exhausted") {
+                // One write passes all pending steps, and hostctl advises a higher limit.
+                let (plugin, values) = (
+                    Some("books".into()),
+                    vec![("fuel_per_command".into(), Some(4_000_000))],
+                );
+                at.books
+                    .cluster
+                    .one(change(PluginChange::Limit { plugin, values }))
+                    .unwrap();
+                "more fuel"
             } else if refusal.contains("--allow-data-loss") && !options.allow_data_loss {
                 options = losing(options);
                 "allow"
