@@ -150,7 +150,11 @@ impl<'a, 'm> Converter<'a, 'm> {
                 if !dependents.is_empty() {
                     return Err(Halt::Restart(Restart::Dependents));
                 }
-                let reason = "a command wrote more than can be translated with it";
+                let reason = if chain.is_some() {
+                    "the steps need too much fuel for the rows of one command; raise fuel_per_command with `hostctl plugin limits`"
+                } else {
+                    "a command wrote more than can be translated with it"
+                };
                 return Err(MigrationFailure::OutOfFuel(reason).to_string().into());
             }
         }

@@ -219,8 +219,7 @@ impl Team {
             };
             let advice = if refusal.contains("cancelled by") {
                 "again"
-            } else if refusal.starts_with("fuel_exhausted") {
-                // One write passes all pending steps, and hostctl advises a higher limit.
+            } else if refusal.contains("raise fuel_per_command") {
                 let (plugin, values) = (
                     Some("books".into()),
                     vec![("fuel_per_command".into(), Some(4_000_000))],
