@@ -51,7 +51,9 @@ fn command(program: impl AsRef<Path>, arguments: &[&str]) -> Command {
 /// The files below a directory that begin with `#!` and name a shell.
 fn scripts(directory: &Path) -> Vec<PathBuf> {
     let entries = directory.read_dir().into_iter().flatten().flatten();
-    let found = entries.flat_map(|entry| {
+    // Installed packages link back to the SDK, without end.
+    let own = entries.filter(|entry| entry.file_name() != "node_modules");
+    let found = own.flat_map(|entry| {
         let text = std::fs::read_to_string(entry.path()).unwrap_or_default();
         let first = text.lines().next().unwrap_or_default();
         if first.starts_with("#!") && first.ends_with("sh") {
