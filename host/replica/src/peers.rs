@@ -29,6 +29,8 @@ pub struct Answer {
     pub(crate) testimony: Testimony,
     /// The asking node's flags lead to it.
     pub(crate) is_named: bool,
+    /// It has only introduced itself, because it is slow or stops. So it may be a copy too.
+    pub(crate) is_partial: bool,
 }
 
 /// The connections to other nodes.

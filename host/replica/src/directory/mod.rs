@@ -290,7 +290,7 @@ impl Examination<'_> {
             // Without the names, flags that name the members look like those of a copy.
             if !is_resolved && decide(own, &answers) == Verdict::Copy(Evidence::OtherPeers) {
                 self.cluster.hold().explain(
-                    "this node has a new address, and cannot resolve the names of its flags",
+                    "this node has a new address, and cannot resolve the names of its flags, or their nodes do not answer",
                 );
                 sleep(PAUSE).await;
                 continue;

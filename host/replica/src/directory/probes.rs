@@ -38,7 +38,7 @@ impl<'a> Prober<'a> {
         }
     }
 
-    /// One answer of each process, and whether all names of the flags were resolved.
+    /// One answer of each process, and whether all names of the flags were resolved, with no partial answer from them.
     pub(super) async fn round(&mut self, inquiry: Inquiry) -> (Vec<Answer>, bool) {
         let others = self.known.iter().filter(|it| !self.named.contains(it));
         let asked = self
@@ -51,6 +51,7 @@ impl<'a> Prober<'a> {
             let is_named = place < self.named.len();
             is_resolved &= found.is_some() || !is_named;
             for answer in found.into_iter().flatten() {
+                is_resolved &= !(is_named && answer.is_partial);
                 if answers.iter().all(|it| it.boot != answer.boot) {
                     answers.push(Answer { is_named, ..answer });
                 }

@@ -249,8 +249,8 @@ impl Directory {
             known.into_iter().any(|(_, node)| node.address == *address)
         };
         let named = &self.operator.named;
-        if !named.is_empty() && !named.iter().any(is_member) && !living.iter().any(|it| it.is_named)
-        {
+        let leads_to_cluster = living.iter().any(|it| it.is_named && !it.is_partial);
+        if !named.is_empty() && !named.iter().any(is_member) && !leads_to_cluster {
             return Some(Evidence::OtherPeers);
         }
         if self.is_behind(living) {
@@ -433,6 +433,23 @@ mod tests {
         assert_eq!(
             decide(&stale, &[mover(1)]),
             Verdict::Copy(Evidence::Archive)
+        );
+    }
+
+    #[test]
+    fn another_copy_that_stops_while_it_is_asked_is_no_way_into_the_cluster() {
+        let copy = with(own("new"), |it| it.operator.named = vec!["new-1".into()]);
+        let stopping = Answer {
+            id: 1,
+            boot: 7,
+            cluster: Some("shop".into()),
+            is_named: true,
+            is_partial: true,
+            ..Answer::default()
+        };
+        assert_eq!(
+            decide(&copy, &[stopping, member(1), member(2)]),
+            Verdict::Copy(Evidence::OtherPeers)
         );
     }
 

@@ -60,12 +60,10 @@ async fn ask(
             let answer = timeout(within, question(&link, inquiry, within)).await;
             link.close("the probe is done");
             // A node that has introduced itself runs, even if it is too slow to say more.
-            Some(
-                answer
-                    .ok()
-                    .flatten()
-                    .unwrap_or_else(|| introduced(&link.hello)),
-            )
+            Some(answer.ok().flatten().unwrap_or_else(|| Answer {
+                is_partial: true,
+                ..introduced(&link.hello)
+            }))
         }
         Err(rejection) => rejection.reason.ends_with(SAME_NUMBER).then(|| Answer {
             id: own.node,
@@ -127,8 +125,10 @@ async fn question(link: &Link, inquiry: Inquiry, within: Duration) -> Option<Ans
         last_log: status.last_log,
         ..introduced(&link.hello)
     };
-    if let Some(PeerResponse::Testimony(testimony)) = testimony {
-        answer.testimony = testimony;
+    match testimony {
+        Some(PeerResponse::Testimony(testimony)) => answer.testimony = testimony,
+        _ if link.hello.can_testify() => return None,
+        _ => {}
     }
     Some(answer)
 }
