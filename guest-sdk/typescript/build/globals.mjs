@@ -5,6 +5,7 @@ const PROVIDED = {
   "globals/global": /\bglobal\b/,
   // `toDate` of a timestamp makes a date too.
   "globals/date": /\b(to)?Date\b/,
+  "globals/strings": /\.(normalize|split)\(/,
   "globals/console": /\bconsole\b/,
   "globals/clone": /\bstructuredClone\b/,
   "globals/buffer": /\bBuffer\b/,

@@ -38,6 +38,31 @@ export function maskLiterals(code) {
   return edit(code, edits);
 }
 
+/**
+ * The offsets of the commas from `start` on that are outside of brackets, and last that of the next closing bracket or semicolon.
+ *
+ * @param {string} masked
+ * @param {number} start
+ */
+export function separators(masked, start) {
+  const found = [];
+  for (let at = start, depth = 0; ; at++) {
+    const character = masked.charAt(at);
+    depth += Number("([{".includes(character)) - Number(")]}".includes(character));
+    if (depth < 0 || at >= masked.length || (depth === 0 && character === ";")) return [...found, at];
+    if (depth === 0 && character === ",") found.push(at);
+  }
+}
+
+/**
+ * Whether an expression could be an anonymous function or class, which gets the name of the variable or property that it initialises.
+ *
+ * @param {string} masked
+ */
+export function mayTakeName(masked) {
+  return /^[\s~(]*(?:async|function|class)\b|^[\s~]*\([^]*=>/.test(masked);
+}
+
 /** @typedef {[from: number, to: number, text: string]} Edit */
 
 /**

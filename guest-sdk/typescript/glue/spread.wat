@@ -1,4 +1,4 @@
-;; The two functions that build/spreads.mjs calls in the place of an object literal.
+;; The two functions that src/runtime/spreads.ts offers in the place of object literals and patterns.
 
 ;; Whether `{ ...value }` has the value's own shape: all of its properties are ordinary ones with strings as names.
 (func $is-plain (param $value i64) (result i32)
@@ -19,7 +19,7 @@
         (i32.add (i32.load offset={runtime.atoms} (global.get $runtime)) (i32.shl (local.get $atom) (i32.const 2))))) (i32.const 30))))))
   (i32.const 0))
 
-;; `this` is a function that spreads any value.
+;; `this` is a function that gets all values but plain objects.
 (func (export "native:spread") (param i32) (param $this i64) (param $count i32) (param $arguments i32) (result i64)
   (local $value i64)
   (if (i32.eqz (call $is-plain (local.tee $value (call $argument (local.get $count) (local.get $arguments) (i32.const 0)))))

@@ -50,8 +50,8 @@ export interface Native {
   hasOnly(this: void, value: unknown, names: Record<string, true>): boolean;
   /** `{ ...object }`, only for a plain object that the SDK has made, and that has not lost a property. */
   copy<T extends object>(this: void, object: T): T;
-  /** `{ ...value }` for any value. `this` does that for the unusual ones. */
-  spread(this: (value: object) => object, value: unknown): object;
+  /** `{ ...value }` for a plain object. For any other value, it is the result of `this`. */
+  spread<Other>(this: (value: object) => Other, value: unknown): object | Other;
   /** Defines properties as a literal does, from names and values in turn. */
   define(this: void, object: object, ...properties: unknown[]): object;
   /** It compares strings by their addresses, so the function may get one that is among the keys. */

@@ -58,7 +58,8 @@ Object.assign(Buffer, {
 
 define(Buffer.prototype as Buffer, {
   toString(encoding?: string, start = 0, end = Infinity): string {
-    const part = this.subarray(Math.max(start, 0), Math.max(end, 0));
+    // To make a Buffer takes more fuel than to convert a short one.
+    const part = start === 0 && end === Infinity ? this : this.subarray(Math.max(start, 0), Math.max(end, 0));
     const [bytes, name] = [new Bytes(part.buffer, part.byteOffset, part.length), nameOf(encoding)];
     if (name === "utf8") return lossyUtf8(bytes);
     if (name === "hex") return bytes.toHex();

@@ -4,6 +4,7 @@ import { crypto } from "../crypto/web";
 import { TextDecoder, TextEncoder } from "../globals/text";
 import { native } from "../native";
 import { installReflection } from "./reflection";
+import { installSpreads } from "./spreads";
 import { MENTION, define, defineClasses, defineUnsupported, defineUnsupportedValues, refuse } from "./unsupported";
 
 // The collector runs at times that depend on earlier commands. With these two classes, no code can see when.
@@ -86,8 +87,7 @@ export function installGlobals(): void {
   define(globalThis, { __missing: (text: string, isFatal: boolean) => refuse(new ReferenceError(text), isFatal) });
   // build/lines.mjs puts a call of this before each loop.
   define(globalThis, { __loop: Boolean });
-  // build/spreads.mjs puts calls of these in the place of object literals.
-  define(globalThis, { __hostdCopy: native.spread.bind((value) => ({ ...value })), __hostdDefine: native.define.bind(undefined) });
+  installSpreads();
   installReflection();
   // The SDK's own patterns and those of earlier commands would overwrite the last match.
   const lastMatch = "$1 $2 $3 $4 $5 $6 $7 $8 $9 input $_ lastMatch $& lastParen $+ leftContext $` rightContext $'";

@@ -107,7 +107,7 @@ test("each value that the types declare exists, or its use fails by name", () =>
 
 for (const [name, inNode] of Object.entries(modules.asInNode)) {
   test(`${name}: the bundle behaves as its modules do in Node.js`, async () => {
-    assert.deepEqual(replyTo(`modules ${name}`), [JSON.stringify(await inNode())]);
+    assert.deepEqual(replyTo(`modules ${name}`), [asBytes(JSON.stringify(await inNode()))]);
   });
 }
 

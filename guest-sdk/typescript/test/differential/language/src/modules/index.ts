@@ -6,7 +6,9 @@ import own from "./own.cjs";
 import sloppy from "./package/sloppy.cjs";
 import unnamed, { Conflict as Imported, format as imported } from "./other.js";
 import { early } from "./cycle.js";
-import { spreads } from "./spreads.js";
+import { merges, spreads } from "./spreads.js";
+import { restPlaces, restSources } from "./rests.js";
+import { normalForms, splits } from "./strings.js";
 import { order } from "./order.js";
 
 order.push("index");
@@ -83,6 +85,11 @@ export const asInNode: Record<string, () => unknown> = {
     return [quoted.name, quoted(), text];
   },
   spreads,
+  merges,
+  "rest-sources": restSources,
+  "rest-places": restPlaces,
+  splits,
+  "normal-forms": normalForms,
   "dead-zones": () => [tooEarly, early],
   order: () => order,
   namespaces: () => [Object.keys(other), "constructor" in other, Object.prototype.toString.call(other)],

@@ -1,2 +1,2 @@
-declare const own: { receiver(): string };
+declare const own: { receiver(): string; parameters(): unknown };
 export = own;
