@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use crate::lsm::{Caching, Excerpt, KeyRange};
 use crate::memory::CacheMetrics;
 use crate::memtable::versions::Change;
+use crate::row::batch::{Accepts, Batch};
 use crate::tree::{Stored, StoredRows, Tree, next};
-use crate::{Fault, Key};
+use crate::{Fault, Key, Row};
 
 /// Reading a range ahead is wasted if nobody comes back to it, so it costs this much credit.
 const RANGE_CREDIT: u32 = 32;
@@ -205,6 +206,23 @@ pub(crate) struct CachedRows<'a> {
 }
 
 impl CachedRows<'_> {
+    /// Moves its next rows into a batch, as long as they are accepted and at hand.
+    pub(crate) fn fill(&mut self, batch: &mut Batch, accepts: Accepts<'_>) -> Result<(), Fault> {
+        if let Some(rest) = &mut self.rest {
+            return rest.fill(batch, accepts);
+        }
+        while batch.has_room()
+            && let Some((excerpt, numbers)) = &mut self.cached
+            && let Some(number) = next(&mut numbers.clone(), self.keys.reverse)
+            && let (key, revision, value) = excerpt.row(number)
+            && accepts(key)
+        {
+            batch.copy(key, revision, value);
+            next(numbers, self.keys.reverse);
+        }
+        Ok(())
+    }
+
     fn next_range(&self) -> Result<Option<Excerpt>, Fault> {
         let reverse = self.keys.reverse;
         let from = if reverse {
@@ -245,8 +263,9 @@ impl Iterator for CachedRows<'_> {
             if let Some((excerpt, numbers)) = &mut self.cached
                 && let Some(number) = next(numbers, self.keys.reverse)
             {
-                let (key, row) = excerpt.row(number);
-                return Some(Ok((key, Stored::Cached(row))));
+                let (key, revision, value) = excerpt.row(number);
+                let value = value.into();
+                return Some(Ok((key.into(), Stored::Cached(Row { revision, value }))));
             }
             if self.keys.ends_by(&self.keys.start) {
                 return None;

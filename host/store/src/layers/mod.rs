@@ -344,6 +344,21 @@ impl Layers {
         }
     }
 
+    /// The size of what [`Self::get_with`] returns. It is for keys that are often missing, so it does not cache an absence.
+    pub fn value_bytes_with(&self, writes: &Writes, key: &[u8]) -> Result<Option<usize>, Fault> {
+        let of_callers = || self.callers.iter().rev().find_map(|writes| writes.get(key));
+        if let Some(write) = writes.get(key).or_else(of_callers) {
+            return Ok(write.as_ref().map(|value| value.len()));
+        }
+        if let Some(reads) = &self.reads {
+            reads.lock().add_key(key);
+        }
+        let key = Sought::new(key);
+        self.active
+            .get(key, value_bytes)
+            .map_or_else(|| self.value_bytes_then(key), Ok)
+    }
+
     /// As [`Self::get_with`], for a command that may go on to write the key. If a row is not likely, its absence is not cached.
     pub fn get_for_update(
         &mut self,

@@ -89,6 +89,16 @@ impl Block {
         XxHash3_64::oneshot(bytes.unwrap_or_else(|| &self.0[key.start - 4..key.end + 13]))
     }
 
+    /// Brings the keys into the processor's cache. In this short loop, the cache misses overlap.
+    pub(super) fn prefetch(&self) {
+        let starts = &self.0[self.start(self.len())..self.0.len() - 2];
+        for start in starts.as_chunks().0 {
+            // A short key and the header behind it lie in at most two cache lines.
+            let entry = &self.0[usize::from(u16::from_le_bytes(*start))..];
+            std::hint::black_box((entry.first().copied(), entry.get(48).copied()));
+        }
+    }
+
     /// How many entries are before a key.
     pub(super) fn count_before(&self, key: &[u8]) -> usize {
         partition_point(self.len(), |entry| self.key(entry) < key)

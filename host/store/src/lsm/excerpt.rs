@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::block::{BLOCK_BYTES_MAX, Block, BlockWriter, Content};
 use super::merged::{KeyRange, Merged};
 use super::partition::Partition;
-use crate::{Fault, Key, Row};
+use crate::{Fault, Key, Revision};
 
 /// The most rows and tombstones that are read for one excerpt.
 const ENTRIES_MAX: usize = 128;
@@ -64,12 +64,12 @@ impl Excerpt {
         before(&keys.start)..keys.end.as_ref().map_or(self.block.len(), before)
     }
 
-    pub(crate) fn row(&self, number: usize) -> (Key, Row) {
+    #[inline]
+    pub(crate) fn row(&self, number: usize) -> (&[u8], Revision, &[u8]) {
         let Some((revision, Content::Inline(value))) = self.block.row(number) else {
             unreachable!("an excerpt has no tombstones and no large values");
         };
-        let value = value.into();
-        (self.block.key(number).into(), Row { revision, value })
+        (self.block.key(number), revision, value)
     }
 
     /// Its memory, with its entry in a B-tree that is half full.

@@ -61,6 +61,8 @@ pub(super) struct Cursor {
     block_number: usize,
     entry: usize,
     key: Range<usize>,
+    /// Whether the rest of the block is known to be in the range.
+    is_inside: bool,
 }
 
 impl Cursor {
@@ -95,11 +97,18 @@ impl Cursor {
                 return Ok(false);
             };
             self.block = Block(self.run.pages.get(extent, keys.caching)?.0);
+            self.block.prefetch();
             count = if keys.reverse { self.block.len() } else { 0 };
+            let last = if keys.reverse {
+                0
+            } else {
+                self.block.len() - 1
+            };
+            self.is_inside = !keys.is_left_at(self.block.key(last));
         }
         self.entry = count - usize::from(keys.reverse);
         self.key = self.block.key_range(self.entry);
-        Ok(!keys.is_left_at(self.key()))
+        Ok(self.is_inside || !keys.is_left_at(self.key()))
     }
 }
 
@@ -149,6 +158,7 @@ impl Merged {
                 block_number,
                 entry: 0,
                 key: 0..0,
+                is_inside: false,
             };
             if cursor.move_from(count, keys)? {
                 merged.cursors.insert(0, cursor);

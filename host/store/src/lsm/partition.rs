@@ -12,6 +12,7 @@ use super::merged::{Cursor, KeyRange, Merged};
 use super::pages::{Caching, PageWriter, Pages};
 use super::run::{Run, RunRecord, RunRow, RunWriter};
 use crate::memtable::gaps::{Gap, Gaps};
+use crate::row::batch::{Accepts, Batch};
 use crate::{Fault, Key, Revision};
 
 /// After so many tombstones in a row, a scan looks for a gap that an earlier one has found.
@@ -255,6 +256,19 @@ impl PartitionRows {
             return Ok(Some((key, row)));
         }
         Ok(None)
+    }
+
+    /// Moves its next rows into a batch, up to a tombstone, a large value or a key that is not accepted.
+    pub(crate) fn fill(&mut self, batch: &mut Batch, accepts: Accepts<'_>) -> Result<(), Fault> {
+        while batch.has_room()
+            && let Some(entry) = self.entries.current()
+            && let Some((revision, Content::Inline(value))) = entry.row()
+            && accepts(entry.key())
+        {
+            batch.copy(entry.key(), revision, value);
+            self.entries.advance()?;
+        }
+        Ok(())
     }
 
     /// Lends each row to `visit`. Returns false if that has.

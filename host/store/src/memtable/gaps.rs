@@ -1,16 +1,19 @@
 //! Remembers ranges in which all rows were removed, so that scans seek past them. They do what range tombstones do in an
 //! LSM tree, but scans find them: the first one that steps over a long run of tombstones notes it for the later ones.
 //!
-//! Each node has its own. They change no result, only the time that a scan takes.
+//! Each node has its own. They change no result, only the time that a scan takes. [`Fronts`] do the same for the rows that the running
+//! command has removed. They save fuel, so they are the same on every node.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+
+use parking_lot::Mutex;
 
 use crate::Key;
 use crate::row::key::Remaining;
 
 /// Seeking takes as long as stepping over so many tombstones.
-const SEEK_STEPS: usize = 16;
+pub(crate) const SEEK_STEPS: usize = 16;
 
 /// A range in which every row of the layers below had a tombstone. A row that is written there again does not end the
 /// gap: scans find it among the added rows.
@@ -74,7 +77,7 @@ impl Gaps {
 /// For scans that have begun with a tombstone: the first row of the layers below, by the scan's origin. Those layers never
 /// change, so the next scan of a queue goes straight to the gap around that row, and seeks on disk only behind it.
 #[derive(Debug, Default)]
-pub(crate) struct Heads(BTreeMap<(Key, bool), Key>);
+pub(crate) struct Heads(BTreeMap<Origin, Key>);
 
 /// Limits for the number of heads, and for the two keys of each.
 const HEADS_MAX: usize = 4 << 10;
@@ -96,6 +99,62 @@ impl Heads {
             }
             self.0.insert(origin, head.clone());
         }
+    }
+}
+
+/// Where a scan begins, and whether it goes backwards.
+pub(crate) type Origin = (Key, bool);
+
+/// For a command's latest scans that began with rows which it had removed: the last of those. Without them, taking the first row of a
+/// queue again and again would take quadratic time.
+#[derive(Debug)]
+pub(crate) struct Fronts(Mutex<Vec<(Origin, Key)>>);
+
+/// Each write is compared with all of them. Fixed by the cluster version, as the fuel is.
+const FRONTS_MAX: usize = 8;
+
+impl Fronts {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new(Vec::new()))
+    }
+
+    /// The key through which the command has no row.
+    pub(crate) fn get(&self, origin: &Origin) -> Option<Key> {
+        let all = self.0.lock();
+        let (_, last) = all.iter().find(|(own, _)| own == origin)?;
+        Some(last.clone())
+    }
+
+    pub(crate) fn add(&self, origin: Origin, last: Key) {
+        let mut all = self.0.lock();
+        all.retain(|(own, _)| *own != origin);
+        if all.len() == FRONTS_MAX {
+            all.remove(0);
+        }
+        all.push((origin, last));
+    }
+
+    /// Drops those that have the key of a new row.
+    #[inline]
+    pub(crate) fn forget(&mut self, key: &Key) {
+        self.0.get_mut().retain(|((origin, reverse), last)| {
+            if *reverse {
+                key < last || origin <= key
+            } else {
+                key < origin || last < key
+            }
+        });
+    }
+
+    #[inline]
+    pub(crate) fn clear(&mut self) {
+        self.0.get_mut().clear();
+    }
+}
+
+impl Clone for Fronts {
+    fn clone(&self) -> Self {
+        Self(Mutex::new(self.0.lock().clone()))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The memtable: rows that changed since a checkpoint, in several versions. One thread writes, while others read older
 //! versions.
 
+mod filter;
 pub(crate) mod gaps;
 pub(crate) mod versions;
 pub(crate) mod writes;
@@ -11,8 +12,10 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use crate::row::batch::{Accepts, Batch};
 use crate::row::key::{Remaining, Sought};
 use crate::{Key, Row};
+use filter::KeyFilter;
 use gaps::{Gap, Gaps, Heads};
 use versions::{Change, Readers, UndoLog, Version, VersionGuard, value_bytes};
 
@@ -22,11 +25,19 @@ use versions::{Change, Readers, UndoLog, Version, VersionGuard, value_bytes};
 /// one cache miss. Scans need an order: only keys that they may not find in the layers below are also kept sorted.
 #[derive(Debug, Default)]
 pub struct Changes {
-    table: Arc<RwLock<Table>>,
+    shared: Arc<Shared>,
     /// The version that a snapshot reads. `None` for the writer, which reads the newest.
     version: Option<VersionGuard>,
     /// Size of all changes, by [`change_bytes`].
     bytes: u64,
+}
+
+/// In this order, the filter is in another cache line than the lock and the reference count.
+#[derive(Debug, Default)]
+#[repr(C)]
+struct Shared {
+    table: RwLock<Table>,
+    keys: KeyFilter,
 }
 
 #[derive(Debug, Default)]
@@ -92,6 +103,7 @@ impl Reading<'_> {
 /// Changes many keys under one lock.
 pub(crate) struct Writing<'a> {
     table: RwLockWriteGuard<'a, Table>,
+    keys: &'a KeyFilter,
     bytes: &'a mut u64,
     count: usize,
 }
@@ -110,6 +122,8 @@ impl Writing<'_> {
         }
         if let Some(value_bytes) = self.table.put(key, hint, change, added) {
             *self.bytes -= key_bytes + value_bytes as u64;
+        } else {
+            self.keys.add(hint.hash);
         }
         self.count += 1;
         if self.count.is_multiple_of(LOCKED_WRITES_MAX) {
@@ -153,7 +167,7 @@ const ROWS_MAX: usize = 256;
 impl Changes {
     /// No changes, with memory for as many as there are in `before`.
     pub(crate) fn after(before: &Self) -> Self {
-        let rows = before.table.read().index.len();
+        let rows = before.shared.table.read().index.len();
         let table = Table {
             index: HashTable::with_capacity(rows),
             // Growing copies all slots.
@@ -161,7 +175,10 @@ impl Changes {
             ..Table::default()
         };
         Self {
-            table: Arc::new(RwLock::new(table)),
+            shared: Arc::new(Shared {
+                table: RwLock::new(table),
+                keys: KeyFilter::default(),
+            }),
             ..Self::default()
         }
     }
@@ -170,10 +187,10 @@ impl Changes {
     pub(crate) fn snapshot(&self) -> Self {
         let version = match &self.version {
             Some(version) => version.clone(),
-            None => self.table.write().hold(),
+            None => self.shared.table.write().hold(),
         };
         Self {
-            table: Arc::clone(&self.table),
+            shared: Arc::clone(&self.shared),
             version: Some(version),
             bytes: self.bytes,
         }
@@ -195,48 +212,57 @@ impl Changes {
 
     /// Size of the replaced values that snapshots still need.
     pub(crate) fn kept_bytes(&self) -> usize {
-        self.table.read().undo.value_bytes()
+        self.shared.table.read().undo.value_bytes()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.table.read().index.is_empty()
+        self.shared.table.read().index.is_empty()
     }
 
     /// Calls `read` with the change of this key, if there is one.
+    #[inline]
     pub(crate) fn get<T>(&self, key: Sought<'_>, read: impl FnOnce(&Change) -> T) -> Option<T> {
-        let table = self.table.read();
+        if !self.shared.keys.may_have(key.hash) {
+            return None;
+        }
+        let table = self.shared.table.read();
         table.find(key, self.number())?.change.as_ref().map(read)
     }
 
     /// What takes the place of a row of the layers below, if anything does.
+    #[inline]
     pub(crate) fn cover(&self, key: &[u8]) -> Option<Cover> {
-        let table = self.table.read();
-        let version = table.find(Sought::new(key), self.number())?;
+        let key = Sought::new(key);
+        if !self.shared.keys.may_have(key.hash) {
+            return None;
+        }
+        let table = self.shared.table.read();
+        let version = table.find(key, self.number())?;
         let row = version.change.clone()?;
         Some(row.map_or(Cover::Removed(version.since), Cover::Row))
     }
 
     /// The gap around a tombstone. It may be of a later version.
     pub(crate) fn gap_at(&self, key: &[u8]) -> Option<Gap> {
-        self.table.read().gaps.lock().at(key).cloned()
+        self.shared.table.read().gaps.lock().at(key).cloned()
     }
 
     pub(crate) fn add_gap(&self, gap: Gap) {
-        self.table.read().gaps.lock().add(gap);
+        self.shared.table.read().gaps.lock().add(gap);
     }
 
     /// The first of these keys that the layers below have, if it is known.
     pub(crate) fn head(&self, keys: &Remaining) -> Option<Key> {
-        self.table.read().heads.lock().get(keys).cloned()
+        self.shared.table.read().heads.lock().get(keys).cloned()
     }
 
     pub(crate) fn add_head(&self, keys: &Remaining, head: &Key) {
-        self.table.read().heads.lock().add(keys, head);
+        self.shared.table.read().heads.lock().add(keys, head);
     }
 
     /// The oldest version that is read.
     pub(crate) fn oldest(&self) -> u64 {
-        let table = self.table.read();
+        let table = self.shared.table.read();
         table.readers.oldest().unwrap_or(table.number)
     }
 
@@ -247,7 +273,10 @@ impl Changes {
 
     /// Brings the changes of the keys with these hashes into the processor's cache, and leaves those that have none.
     pub(crate) fn prefetch(&self, hashes: &mut Vec<u64>) {
-        let table = self.table.read();
+        if !hashes.iter().any(|hash| self.shared.keys.may_have(*hash)) {
+            return;
+        }
+        let table = self.shared.table.read();
         let mut found = Vec::with_capacity(hashes.len());
         hashes.retain(|hash| {
             // Comparing keys would wait for memory.
@@ -274,7 +303,7 @@ impl Changes {
 
     pub(crate) fn reading(&self) -> Reading<'_> {
         Reading {
-            table: self.table.read(),
+            table: self.shared.table.read(),
             number: self.number(),
         }
     }
@@ -282,7 +311,8 @@ impl Changes {
     pub(crate) fn writing(&mut self) -> Writing<'_> {
         assert!(self.version.is_none(), "a snapshot stays as it is");
         Writing {
-            table: self.table.write(),
+            table: self.shared.table.write(),
+            keys: &self.shared.keys,
             bytes: &mut self.bytes,
             count: 0,
         }
@@ -303,7 +333,7 @@ impl Changes {
 
     /// All changes, in order.
     pub fn all(&self) -> Vec<(Key, Change)> {
-        let (table, number) = (self.table.read(), self.number());
+        let (table, number) = (self.shared.table.read(), self.number());
         let changed = table.slots.iter().filter_map(|slot| {
             let change = table.undo.at(&slot.newest, number)?.change.as_ref()?;
             Some((slot.key.sort_prefix(), &slot.key, change))
@@ -481,13 +511,24 @@ pub(crate) struct Added<'a> {
 }
 
 impl Added<'_> {
+    /// Moves the accepted rows that it has copied already into a batch.
+    pub(crate) fn fill(&mut self, batch: &mut Batch, accepts: Accepts<'_>) {
+        while batch.has_room()
+            && let Some((key, Some(row))) = self
+                .rows
+                .pop_front_if(|(key, row)| row.is_some() && accepts(key))
+        {
+            batch.rows.push((key, row));
+        }
+    }
+
     /// Copies the next rows.
     fn load(&mut self) {
         let (count, reverse) = (std::mem::take(&mut self.rows_next), self.keys.reverse);
         let Some(bounds) = self.keys.keys() else {
             return;
         };
-        let table = self.changes.table.read();
+        let table = self.changes.shared.table.read();
         let mut listed = Vec::new();
         // Keys move between the two lists, so both are read under one lock.
         let retired = self.changes.version.as_ref().map(|_| &table.retired);
@@ -679,7 +720,7 @@ mod tests {
                 views.remove(1);
             }
         }
-        let table = changes.table.read();
+        let table = changes.shared.table.read();
         let chain = std::iter::successors(Some(&table.slots[0].newest), |it| table.undo.before(it));
         assert_eq!(
             chain.map(|it| it.since).collect::<Vec<_>>(),
@@ -714,7 +755,7 @@ mod tests {
         drop(oldest);
         let _view = changes.snapshot();
         assert_eq!(changes.kept_bytes(), 0);
-        let table = changes.table.read();
+        let table = changes.shared.table.read();
         assert_eq!((table.index.len(), table.added.len()), (100, 100));
         assert_eq!((table.retired.len(), table.unswept.len()), (0, 0));
         assert_eq!(size_of::<Slot>(), 128);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, btree_map};
 use std::ops::{Bound, RangeBounds};
 use std::{mem, slice};
 
+use super::gaps::Fronts;
 use crate::{Key, Value};
 
 /// The new value of a row, or `None` if it is removed.
@@ -12,7 +13,7 @@ type Write = Option<Value>;
 
 /// An ordered map. Most commands write a few rows, for which a sorted vector is the fastest.
 #[derive(Clone, Debug)]
-pub struct Writes(Form);
+pub struct Writes(Form, pub(crate) Fronts);
 
 #[derive(Clone, Debug)]
 enum Form {
@@ -30,7 +31,7 @@ impl Writes {
     /// No writes.
     #[inline]
     pub const fn new() -> Self {
-        Self(Form::Vector(Vec::new()))
+        Self(Form::Vector(Vec::new()), Fronts::new())
     }
 
     /// Number of written keys.
@@ -69,6 +70,9 @@ impl Writes {
     /// Returns the write that this one replaces.
     #[inline]
     pub fn insert(&mut self, key: Key, write: Write) -> Option<Write> {
+        if write.is_some() {
+            self.1.forget(&key);
+        }
         let all = match &mut self.0 {
             Form::Vector(all) => all,
             Form::Tree(all) => return all.insert(key, write),
@@ -83,6 +87,7 @@ impl Writes {
 
     /// Drops the writes for which `keeps` returns false.
     pub fn retain(&mut self, mut keeps: impl FnMut(&Key, &mut Write) -> bool) {
+        self.1.clear();
         match &mut self.0 {
             Form::Vector(all) => all.retain_mut(|(key, write)| keeps(key, write)),
             Form::Tree(all) => all.retain(keeps),
@@ -92,6 +97,7 @@ impl Writes {
     /// Drops all writes.
     #[inline]
     pub fn clear(&mut self) {
+        self.1.clear();
         match &mut self.0 {
             Form::Vector(all) if all.capacity() <= REUSED_WRITES_MAX => all.clear(),
             _ => *self = Self::new(),

@@ -34,9 +34,11 @@ const TOUCHED_BYTES_MAX: usize = 512;
 const CACHE_LINE_BYTES: usize = 64;
 
 impl SmallBytes {
+    pub(crate) const EMPTY: Self = Self::inline([0; INLINE_BYTES], 0);
+
     #[inline]
-    fn inline(bytes: [u8; INLINE_BYTES], length: usize) -> Self {
-        let length = char::from(length as u8);
+    const fn inline(bytes: [u8; INLINE_BYTES], length: usize) -> Self {
+        let length = length as u8 as char;
         Self::Inline(Inline { bytes, length })
     }
 
@@ -51,6 +53,19 @@ impl SmallBytes {
         let bytes = *buffer.first_chunk().expect("it was just padded");
         buffer.truncate(length);
         Self::inline(bytes, length)
+    }
+
+    /// Copies other bytes into it.
+    #[inline]
+    pub(crate) fn assign(&mut self, bytes: &[u8]) {
+        match self {
+            _ if bytes.len() > INLINE_BYTES => *self = Self::Shared(bytes.into()),
+            Self::Inline(inline) => {
+                copy_words(bytes, &mut inline.bytes);
+                inline.length = char::from(bytes.len() as u8);
+            }
+            Self::Shared(_) => *self = bytes.into(),
+        }
     }
 
     /// Out of line, so that the comparison of short keys is small enough to be inlined.
@@ -85,7 +100,7 @@ impl SmallBytes {
 impl Default for SmallBytes {
     #[inline]
     fn default() -> Self {
-        Self::inline([0; INLINE_BYTES], 0)
+        Self::EMPTY
     }
 }
 
@@ -115,8 +130,31 @@ impl From<&[u8]> for SmallBytes {
             return Self::Shared(bytes.into());
         }
         let mut inline = [0; INLINE_BYTES];
-        inline[..bytes.len()].copy_from_slice(bytes);
+        copy_words(bytes, &mut inline);
         Self::inline(inline, bytes.len())
+    }
+}
+
+/// Whole words, as in a move: reading the result of `memcpy` would stall store forwarding.
+#[inline]
+fn copy_words(bytes: &[u8], inline: &mut [u8; INLINE_BYTES]) {
+    for (number, part) in inline.chunks_mut(8).enumerate() {
+        part.copy_from_slice(&word_at(bytes, 8 * number).to_le_bytes()[..part.len()]);
+    }
+}
+
+/// Eight bytes from a position on, with zeros behind the end.
+#[inline]
+fn word_at(bytes: &[u8], at: usize) -> u64 {
+    let rest = bytes.get(at..).unwrap_or_default();
+    match (rest.first_chunk(), bytes.last_chunk()) {
+        (Some(word), _) => u64::from_le_bytes(*word),
+        _ if rest.is_empty() => 0,
+        (None, Some(last)) => u64::from_le_bytes(*last) >> (8 * (8 - rest.len())),
+        (None, None) => rest
+            .iter()
+            .rev()
+            .fold(0, |word, byte| word << 8 | u64::from(*byte)),
     }
 }
 

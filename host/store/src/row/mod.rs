@@ -1,5 +1,6 @@
 //! A row's value and its form in snapshots and in the table of format 1.
 
+pub(crate) mod batch;
 pub(crate) mod bytes;
 pub(crate) mod digest;
 pub(crate) mod encoding;

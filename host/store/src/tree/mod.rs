@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::lsm::{
     DISK_PAGE_BYTES, KeyRange, Pages, Partition, PartitionRecord, PartitionRows, Run, RunRow,
 };
+use crate::row::batch::{Accepts, Batch};
 use crate::{Fault, Key, Revision, Row, StateDigest};
 use format1::{Legacy, LegacyRange, LegacyRow, ROWS};
 
@@ -248,6 +249,15 @@ enum Part {
 }
 
 impl StoredRows {
+    /// See [`PartitionRows::fill`].
+    pub(crate) fn fill(&mut self, batch: &mut Batch, accepts: Accepts<'_>) -> Result<(), Fault> {
+        let Part::Runs(rows) = &mut self.part else {
+            return Ok(());
+        };
+        let filled = rows.fill(batch, accepts);
+        filled.inspect_err(|_| (self.parts, self.part) = (0..0, Part::None))
+    }
+
     fn next_row(&mut self) -> Result<Option<(Key, Stored)>, Fault> {
         let keys = &self.keys;
         loop {

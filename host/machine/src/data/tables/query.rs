@@ -321,6 +321,7 @@ impl Tables<'_> {
         let span = Span {
             reverse: selection.reverse,
             keys_only,
+            skips_front: self.scratch.rules != Rules::Unguarded,
             ..Span::new(&selection.start, &selection.end)
         };
         Ok(Walk {

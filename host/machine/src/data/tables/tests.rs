@@ -146,6 +146,35 @@ fn writes_and_queries_pay_for_conditions_and_for_ignoring_case() {
 }
 
 #[test]
+fn taking_the_first_row_again_and_again_is_linear_from_cluster_version_16() {
+    let schema = schema(&[table("a", &["x"], &[])]);
+    let last_search = |cluster_version| {
+        command(&schema, |tables, layouts| {
+            tables.scratch.begin(cluster_version, false);
+            let table = &layouts.all()[0];
+            for x in 1..=201 {
+                put(
+                    tables,
+                    &schema,
+                    table,
+                    &json!({"x": x, "y": 0, "items": []}),
+                );
+            }
+            let searches = (1..=200).map(|x| {
+                let key = tables.key(table, &[0x15, x]).unwrap();
+                tables.delete(table, &key).unwrap().unwrap();
+                let (left, all) = (tables.fuel, tables.select(table, 0, &[], &[]).unwrap());
+                assert_eq!(tables.count(&all, 1).unwrap(), 1);
+                left - tables.fuel
+            });
+            let searches: Vec<_> = searches.collect();
+            searches[199] - searches[0]
+        })
+    };
+    assert_eq!([15, 16].map(last_search), [199 * 16, 0]);
+}
+
+#[test]
 fn a_write_pays_for_each_reference_to_its_table() {
     let used = |children: usize| {
         let mut all = vec![table("a", &["x"], &[])];

@@ -4,20 +4,25 @@
 //! [covers](Covered) them. The layers below are such a merge again, down to the rows on disk.
 
 mod bulk;
+mod merge;
 
-use std::iter::Peekable;
 use std::ops::Bound;
 
 use parking_lot::Mutex;
 
+use self::merge::{Found, Item, Items, Merge, Source};
 use super::footprint::Footprint;
 use super::tracking::ReadSet;
 use crate::lsm::{Caching, KeyRange};
-use crate::memtable::gaps::{Gap, Run};
+use crate::memtable::gaps::{Fronts, Gap, Origin, Run, SEEK_STEPS};
 use crate::memtable::{Changes, Cover};
+use crate::row::batch::{Accepts, Batch};
 use crate::row::key::{Remaining, Sought};
-use crate::tree::Stored;
 use crate::{Base, Fault, Key, Layers, Revision, Row, Table, Writes};
+
+/// After so many rows, a scan reads half as many ahead as it has had, up to the maximum.
+const UNBATCHED_ROWS: usize = 8;
+const BATCH_ROWS_MAX: usize = 64;
 
 /// A range of keys: `start` inclusive, `end` exclusive.
 #[derive(Clone, Copy)]
@@ -32,6 +37,8 @@ pub struct Span<'a> {
     pub keys_only: bool,
     /// Each row that was removed since the last checkpoint is a step, and no gap is used.
     pub counts_tombstones: bool,
+    /// It begins behind the removed rows with which the command's last scan from here began.
+    pub skips_front: bool,
 }
 
 impl<'a> Span<'a> {
@@ -44,6 +51,7 @@ impl<'a> Span<'a> {
             reverse: false,
             keys_only: false,
             counts_tombstones: false,
+            skips_front: false,
         }
     }
 }
@@ -69,11 +77,34 @@ enum Steps {
 /// The rows of a span, in order.
 pub struct Scan<'a> {
     merge: Merge<'a>,
-    keys_only: bool,
+    /// The rows that come before those of `merge`, and how many of them it has had.
+    ahead: Batch,
+    taken: usize,
+    /// The last row of [`Self::advance`], unless that is in the batch.
+    unbatched: (Key, Row),
+    /// The rows that it has read.
+    rows: usize,
     tracked: Option<Box<Tracked<'a>>>,
     /// Until its first row on disk decides whether its rows count for a footprint.
     uncounted: Option<&'a Layers>,
     footprint: Option<&'a Footprint>,
+    /// Until its first row.
+    front: Option<Box<Front<'a>>>,
+}
+
+/// The removed rows with which a scan begins. It notes them for the next one when it is dropped.
+struct Front<'a> {
+    fronts: &'a Fronts,
+    origin: Origin,
+    last: Option<Key>,
+}
+
+impl Drop for Front<'_> {
+    fn drop(&mut self) {
+        if let Some(last) = self.last.take() {
+            self.fronts.add(std::mem::take(&mut self.origin), last);
+        }
+    }
 }
 
 /// Adds the part of a span that was scanned to a read set. A query for the first ten rows does not depend on later ones.
@@ -101,7 +132,21 @@ impl Layers {
     /// Existing rows of a span, in order, as the command that made `writes` sees them. Rows that
     /// the command wrote itself carry the default revision.
     pub fn scan<'a>(&'a self, writes: &'a Writes, span: Span<'_>) -> Result<Scan<'a>, Fault> {
-        let keys = Remaining::new(span.start, span.end, span.reverse);
+        let mut keys = Remaining::new(span.start, span.end, span.reverse);
+        let mut front = None;
+        if span.skips_front
+            && writes.len() > SEEK_STEPS
+            && let Some(origin) = keys.origin()
+        {
+            if let Some(last) = writes.1.get(&origin) {
+                keys.pass(last);
+            }
+            front = Some(Box::new(Front {
+                fronts: &writes.1,
+                origin,
+                last: None,
+            }));
+        }
         let mut merge = Merge::new(span.reverse);
         for writes in std::iter::once(writes).chain(self.callers.iter().rev()) {
             let Some(bounds) = keys.keys().filter(|_| !writes.is_empty()) else {
@@ -116,7 +161,11 @@ impl Layers {
                 let row = write.clone().map(|value| Row { revision, value });
                 Ok((key.clone(), Found::of(row, true)))
             });
-            merge.add(directed(written, span.reverse));
+            merge.add(if span.reverse {
+                Box::new(Items(written.rev()))
+            } else {
+                Box::new(Items(written))
+            });
         }
         let stack = Stack {
             changes: [Some(&self.active), self.frozen.as_ref()],
@@ -141,10 +190,17 @@ impl Layers {
         });
         Ok(Scan {
             merge,
-            keys_only: span.keys_only,
+            ahead: Batch {
+                keys_only: span.keys_only,
+                ..Batch::default()
+            },
+            taken: 0,
+            unbatched: Default::default(),
+            rows: 0,
             tracked,
             uncounted: Some(self),
             footprint: None,
+            front,
         })
     }
 
@@ -172,7 +228,71 @@ impl Layers {
 
 impl Scan<'_> {
     /// The next row, or one that was removed.
+    #[inline]
     pub fn step(&mut self) -> Option<Result<Step, Fault>> {
+        if !self.take_ahead() {
+            return self.merge_next();
+        }
+        let (key, row) = std::mem::take(self.current());
+        Some(Ok(Step::Row(key, row)))
+    }
+
+    /// As [`Self::step`], but the row stays in [`Self::current`]. Returns whether the step is a row.
+    #[inline]
+    pub fn advance(&mut self) -> Option<Result<bool, Fault>> {
+        if self.take_ahead() {
+            return Some(Ok(true));
+        }
+        Some(self.merge_next()?.map(|step| match step {
+            Step::Row(key, row) => {
+                self.unbatched = (key, row);
+                true
+            }
+            Step::Removed => false,
+        }))
+    }
+
+    /// The row to which it has advanced.
+    #[inline]
+    pub fn current(&mut self) -> &mut (Key, Row) {
+        match self.taken.checked_sub(1) {
+            Some(last) => &mut self.ahead.rows[last],
+            None => &mut self.unbatched,
+        }
+    }
+
+    /// The rows of its next steps, as far as it has read them ahead.
+    #[inline]
+    pub fn ahead(&self) -> &[(Key, Row)] {
+        &self.ahead.rows[self.taken..]
+    }
+
+    #[inline]
+    fn take_ahead(&mut self) -> bool {
+        let Some((key, row)) = self.ahead.rows.get(self.taken) else {
+            self.ahead.rows.clear();
+            self.taken = 0;
+            return false;
+        };
+        if let Some(tracked) = &mut self.tracked {
+            tracked.reached = Some(key.clone());
+        }
+        if let Some(footprint) = self.footprint {
+            footprint.add(key.len() + row.value.len());
+        }
+        self.taken += 1;
+        true
+    }
+
+    fn read_ahead(&mut self) -> Result<(), Fault> {
+        self.ahead.rows_max = (self.rows / 2).min(BATCH_ROWS_MAX);
+        self.ahead.rows.reserve(BATCH_ROWS_MAX);
+        let read = self.merge.read_ahead(&mut self.ahead, &|_| true);
+        self.rows += self.ahead.rows.len();
+        read.inspect_err(|_| self.ahead.rows.clear())
+    }
+
+    fn merge_next(&mut self) -> Option<Result<Step, Fault>> {
         loop {
             let next = self.merge.next();
             if let Some(tracked) = &mut self.tracked {
@@ -191,13 +311,27 @@ impl Scan<'_> {
             }
             let row = match found {
                 Found::Row(row) => Ok(row),
-                Found::Stored(_) if self.keys_only => Ok(Row::default()),
+                Found::Stored(_) if self.ahead.keys_only => Ok(Row::default()),
                 Found::Stored(stored) => stored.read(&key),
-                Found::Tombstone { is_step: true } => return Some(Ok(Step::Removed)),
+                Found::Tombstone { is_step: true } => {
+                    if let Some(front) = &mut self.front {
+                        front.last = Some(key);
+                    }
+                    return Some(Ok(Step::Removed));
+                }
                 Found::Tombstone { is_step: false } => continue,
             };
-            if let (Some(footprint), Ok(row)) = (self.footprint, &row) {
-                footprint.add(key.len() + row.value.len());
+            self.front = None;
+            if let Ok(row) = &row {
+                self.rows += 1;
+                if let Some(footprint) = self.footprint {
+                    footprint.add(key.len() + row.value.len());
+                }
+                if self.rows >= UNBATCHED_ROWS
+                    && let Err(fault) = self.read_ahead()
+                {
+                    return Some(Err(fault));
+                }
             }
             return Some(row.map(|row| Step::Row(key, row)));
         }
@@ -216,35 +350,6 @@ impl Iterator for Scan<'_> {
                 Err(fault) => return Some(Err(fault)),
             }
         }
-    }
-}
-
-/// What a layer has for a key.
-enum Found {
-    Row(Row),
-    /// A row on disk. It is decoded only if no layer covers it.
-    Stored(Stored),
-    Tombstone {
-        is_step: bool,
-    },
-}
-
-impl Found {
-    fn of(row: Option<Row>, is_step: bool) -> Self {
-        row.map_or(Self::Tombstone { is_step }, Self::Row)
-    }
-}
-
-type Item = Result<(Key, Found), Fault>;
-
-/// Keys in the order of the scan.
-type Source<'a> = Box<dyn Iterator<Item = Item> + 'a>;
-
-fn directed<'a>(items: impl DoubleEndedIterator<Item = Item> + 'a, reverse: bool) -> Source<'a> {
-    if reverse {
-        Box::new(items.rev())
-    } else {
-        Box::new(items)
     }
 }
 
@@ -273,10 +378,7 @@ impl<'a> Stack<'a> {
         let is_frozen = below.changes[1].is_none() && self.changes[1].is_some();
         let steps = if is_frozen { Steps::None } else { steps };
         let is_step = steps != Steps::None;
-        let added = changes.added(keys.clone());
-        merge.add(Box::new(
-            added.map(move |(key, row)| Ok((key, Found::of(row, is_step)))),
-        ));
+        merge.add(Box::new((changes.added(keys.clone()), is_step)));
         merge.add(Box::new(Covered {
             changes,
             rows: None,
@@ -289,9 +391,9 @@ impl<'a> Stack<'a> {
     }
 
     /// Its rows, and some tombstones.
-    fn rows(self, keys: &Remaining) -> Source<'a> {
+    fn rows(self, keys: &Remaining) -> Box<dyn Source + 'a> {
         let Some(bounds) = keys.bounds() else {
-            return Box::new(std::iter::empty());
+            return Box::new(Items(std::iter::empty()));
         };
         if self.split().is_some() {
             let mut merge = Merge::new(keys.reverse);
@@ -301,7 +403,7 @@ impl<'a> Stack<'a> {
         #[cfg(test)]
         tests::SEEKS.set(tests::SEEKS.get() + 1);
         let after = |key: &[u8]| Key::from([key, &[0]].concat());
-        let stored = self.base.scan(KeyRange {
+        Box::new(self.base.scan(KeyRange {
             start: match bounds.0 {
                 Bound::Included(key) => key.into(),
                 Bound::Excluded(key) => after(key),
@@ -314,8 +416,7 @@ impl<'a> Stack<'a> {
             },
             reverse: keys.reverse,
             caching: Caching::Use,
-        });
-        Box::new(stored.map(|item| item.map(|(key, row)| (key, Found::Stored(row)))))
+        }))
     }
 }
 
@@ -325,7 +426,7 @@ struct Covered<'a> {
     changes: &'a Changes,
     below: Stack<'a>,
     /// `None` until the next row is needed, so that no seek is in vain.
-    rows: Option<Source<'a>>,
+    rows: Option<Box<dyn Source + 'a>>,
     /// Whether it has met no row of the layers below yet.
     is_first: bool,
     keys: Remaining,
@@ -420,75 +521,26 @@ impl Covered<'_> {
     }
 }
 
-impl Iterator for Covered<'_> {
-    type Item = Item;
-
+impl Source for Covered<'_> {
     fn next(&mut self) -> Option<Item> {
         self.next_row().transpose()
+    }
+
+    fn read_ahead(&mut self, batch: &mut Batch, accepts: Accepts<'_>) -> Result<(), Fault> {
+        let changes = self.changes;
+        match &mut self.rows {
+            // A row that it does not see would not end the run of tombstones, and so be part of a gap.
+            Some(rows) if self.run.is_none() => {
+                rows.read_ahead(batch, &|key| accepts(key) && changes.cover(key).is_none())
+            }
+            _ => Ok(()),
+        }
     }
 }
 
 impl Drop for Covered<'_> {
     fn drop(&mut self) {
         self.end_run();
-    }
-}
-
-/// Merges sources. If several have a key, the first one decides.
-struct Merge<'a> {
-    sources: Vec<Peekable<Source<'a>>>,
-    reverse: bool,
-}
-
-impl<'a> Merge<'a> {
-    fn new(reverse: bool) -> Self {
-        let sources = Vec::with_capacity(3);
-        Self { sources, reverse }
-    }
-
-    fn add(&mut self, source: Source<'a>) {
-        self.sources.push(source.peekable());
-    }
-}
-
-impl Iterator for Merge<'_> {
-    type Item = Item;
-
-    fn next(&mut self) -> Option<Item> {
-        // The rows of most ranges come from one source.
-        if let [only] = &mut self.sources[..] {
-            let next = only.next();
-            if next.is_none() {
-                // Asked again, the rows on disk would go on to the next partition.
-                self.sources.clear();
-            }
-            return next;
-        }
-        let mut first: Option<(usize, &Key)> = None;
-        let mut ended = None;
-        for (index, source) in self.sources.iter_mut().enumerate() {
-            match source.peek() {
-                None => ended = Some(index),
-                Some(Err(_)) => return self.sources[index].next(),
-                Some(Ok((key, _))) => {
-                    let is_earlier = |best| if self.reverse { key > best } else { key < best };
-                    if first.is_none_or(|(_, best)| is_earlier(best)) {
-                        first = Some((index, key));
-                    }
-                }
-            }
-        }
-        let (index, _) = first?;
-        let next = self.sources[index].next()?;
-        if let Ok((key, _)) = &next {
-            for source in &mut self.sources[index + 1..] {
-                source.next_if(|other| matches!(other, Ok((other, _)) if other == key));
-            }
-        }
-        if let Some(index) = ended {
-            drop(self.sources.remove(index));
-        }
-        Some(next)
     }
 }
 

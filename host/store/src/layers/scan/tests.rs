@@ -208,7 +208,9 @@ fn a_queue_does_not_step_over_the_rows_that_it_has_taken() {
 fn a_source_is_not_asked_again_after_its_end() {
     let mut items = [None, Some(Ok((Key::default(), Found::of(None, true))))].into_iter();
     let mut merge = Merge::new(false);
-    merge.add(Box::new(std::iter::from_fn(move || items.next().flatten())));
+    merge.add(Box::new(Items(std::iter::from_fn(move || {
+        items.next().flatten()
+    }))));
     assert!(merge.next().is_none());
     assert!(merge.next().is_none());
 }
@@ -313,4 +315,72 @@ fn a_scan_depends_on_the_keys_that_it_has_passed_and_on_no_others() {
     assert_eq!(touching(true, 2), (30..45).collect::<Vec<_>>());
     assert_eq!(touching(false, 9), (5..45).collect::<Vec<_>>());
     assert_eq!(touching(true, 9), (5..45).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_command_that_takes_a_queue_apart_passes_each_removed_row_once() {
+    const ROWS: u16 = 1_000;
+    let (state, key) = (State::with_rows(ROWS), |it: u16| {
+        Key::from(&it.to_be_bytes()[..])
+    });
+    for reverse in [false, true] {
+        let (mut writes, mut model, mut passed) = (Writes::new(), state.model.clone(), 0);
+        for turn in 0.. {
+            let span = Span {
+                reverse,
+                skips_front: true,
+                ..Span::new(&[], &[255])
+            };
+            let mut scan = state.layers.scan(&writes, span).unwrap();
+            let first = std::iter::from_fn(|| scan.step()).find_map(|step| match step.unwrap() {
+                Step::Row(key, row) => Some(pair(&key, &row.value)),
+                Step::Removed => {
+                    passed += 1;
+                    None
+                }
+            });
+            drop(scan);
+            assert_eq!(
+                first,
+                if reverse {
+                    model.pop_last()
+                } else {
+                    model.pop_first()
+                }
+            );
+            let Some((first, _)) = first else { break };
+            writes.insert(key(first), None);
+            // Rows come back at both ends of the front.
+            if let 100 | 200 = turn {
+                let back = match (turn, reverse) {
+                    (100, false) => 0,
+                    (100, true) => ROWS - 1,
+                    (_, false) => first - 1,
+                    (_, true) => first + 1,
+                };
+                writes.insert(key(back), Some(vec![7].into()));
+                model.insert(back, 7);
+            }
+        }
+        assert!(passed < 2 * ROWS, "{passed} steps");
+    }
+}
+
+#[test]
+fn a_long_scan_reads_ahead_in_each_layer() {
+    let mut state = State::with_rows(1_000);
+    state.write(1_000..2_000, Some(1));
+    state.freeze();
+    state.write((2_000..3_000).chain([500, 1_500]), Some(2));
+    for reverse in [false, true] {
+        let span = Span {
+            reverse,
+            ..Span::new(&[], &[255])
+        };
+        let (mut scan, mut batched) = (state.layers.rows(span).unwrap(), 0);
+        while scan.step().is_some() {
+            batched += usize::from(!scan.ahead().is_empty());
+        }
+        assert!(batched > 2_800, "{batched} rows");
+    }
 }
