@@ -3,7 +3,7 @@
 use crate::{Dates, Invalid, Type, scalar};
 
 pub use crate::case::fold as fold_case;
-pub use crate::value::{begin_child, end_child, hash, split_child, tag};
+pub use crate::value::{begin_child, end_child, hash, integer_of, split_child, tag};
 
 /// The key encoding.
 pub mod key {
@@ -15,7 +15,7 @@ pub mod key {
 
 /// The text of cursors.
 pub mod cursor {
-    pub use crate::layout::cursor::{MALFORMED, ends, of_query, position_in_query};
+    pub use crate::layout::cursor::{MALFORMED, ends, of_query, position_in_query, shown_by};
 }
 
 /// The value encoding of a scalar of a resolved type, from the text that an argument has.

@@ -1,5 +1,7 @@
 //! The parts of the value encoding: integers, lengths, tags, and the limits of one conversion.
 
+use std::num::NonZeroU8;
+
 use crate::{Dates, Invalid, Schema, Type, Variant};
 
 /// How deeply containers may be nested in a value.
@@ -167,12 +169,24 @@ pub(crate) fn integer(ty: &Type, bytes: &[u8]) -> Result<i128, Invalid> {
 
 #[inline]
 pub(crate) fn any_integer(bytes: &[u8]) -> Result<i128, Invalid> {
-    let is_negative = bytes.last().is_some_and(|last| *last >= 0x80);
-    let mut wide = [if is_negative { 0xff } else { 0 }; 16];
-    wide.get_mut(..bytes.len())
-        .ok_or_else(malformed)?
-        .copy_from_slice(bytes);
-    Ok(i128::from_le_bytes(wide))
+    integer_of(bytes).ok_or_else(malformed)
+}
+
+/// Reads an integer in the value encoding. A loop over its few bytes is faster than a copy of unknown length.
+#[inline]
+pub fn integer_of(bytes: &[u8]) -> Option<i128> {
+    let Some((last, rest)) = bytes.split_last() else {
+        return Some(0);
+    };
+    let (rest, first) = (rest.iter().rev(), *last as i8);
+    match bytes.len() {
+        ..=8 => Some(
+            rest.fold(i64::from(first), |all, byte| all << 8 | i64::from(*byte))
+                .into(),
+        ),
+        9..=16 => Some(rest.fold(first.into(), |all, byte| all << 8 | i128::from(*byte))),
+        _ => None,
+    }
 }
 
 pub(crate) fn float(bytes: &[u8]) -> Result<f64, Invalid> {
@@ -251,20 +265,24 @@ pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> 
 /// The bytes after a length, and the rest.
 #[inline]
 pub fn split_child(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    match bytes {
-        [length @ ..0x80, rest @ ..] => rest.split_at_checked(usize::from(*length)),
-        _ => split_long_child(bytes),
-    }
+    let (length, rest) = match bytes {
+        [length @ ..0x80, rest @ ..] => (usize::from(*length), rest),
+        _ => {
+            let (length, length_bytes) = long_length(bytes)?;
+            (length as usize, bytes.get(length_bytes.get().into()..)?)
+        }
+    };
+    rest.split_at_checked(length)
 }
 
+/// A length, and the bytes that it takes. They are returned in registers, so the caller's usual path needs no memory.
 #[inline(never)]
-fn split_long_child(mut bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn long_length(bytes: &[u8]) -> Option<(u32, NonZeroU8)> {
     let mut length = 0u64;
-    for shift in [0, 7, 14, 21, 28] {
-        let byte = *bytes.split_off_first()?;
-        length |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return bytes.split_at_checked(usize::try_from(length).ok()?);
+    for (count, byte) in (1..=5).zip(bytes) {
+        length |= u64::from(byte & 0x7f) << (7 * (count - 1));
+        if *byte < 0x80 {
+            return u32::try_from(length).ok().zip(NonZeroU8::new(count));
         }
     }
     None

@@ -46,6 +46,17 @@ pub(crate) fn show_date(days: i128) -> String {
     String::from_utf8_lossy(&digits(days * DAY_NS)[..10]).into()
 }
 
+/// The first day of a day's period, if each year is divided into periods of so many months. Days count from 1970-01-01.
+pub fn first_of_months(day: i128, months: u8) -> Option<i128> {
+    let epoch = OffsetDateTime::UNIX_EPOCH.date();
+    let date = epoch + ::time::Duration::days(DATES.contains(&day).then_some(day as i64)?);
+    let month = date
+        .month()
+        .nth_prev((u8::from(date.month()) - 1).checked_rem(months)?);
+    let first = ::time::Date::from_calendar_date(date.year(), month, 1).ok()?;
+    Some((first - epoch).whole_days().into())
+}
+
 /// One of [`TIMESTAMPS`] in RFC 3339: in UTC, with nine decimals.
 pub(crate) fn digits(unix_ns: i128) -> [u8; 30] {
     let days = unix_ns.div_euclid(DAY_NS);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hostd_protocol::REPLY_DEPTH_MAX;
+use hostd_protocol::{REPLY_DEPTH_MAX, Reply};
 
-use super::{Decoder, ReplyLimits, Undecoded};
-use crate::reply::{Absent, JsonWriter};
+use super::{Decoder, ReplyLimits, Undecoded, integer};
+use crate::reply::{Absent, JsonWriter, restyle};
 use crate::value::{self, take_child};
 use crate::{Command, Dates, Field, Schema, Type};
 
@@ -67,7 +67,13 @@ impl JsonWriter<'_> {
     }
 }
 
-/// Writes lists, records, text and small integers itself, and leaves all other types to the decoder and the writer.
+/// Whether the keys of a map are as its JSON has them: sorted, and each once.
+fn has_sorted_keys(mut map: &[u8]) -> bool {
+    let children = std::iter::from_fn(|| take_child(&mut map).ok());
+    children.step_by(2).is_sorted_by(|key, next| key < next)
+}
+
+/// Writes the most common types itself, and leaves all others to the decoder and the writer.
 struct Transcoder<'a> {
     decoder: Decoder<'a>,
     writer: &'a JsonWriter<'a>,
@@ -96,6 +102,33 @@ impl Transcoder<'_> {
                 let number = value::integer(ty, bytes)? as i64;
                 serde_json::to_writer(&mut self.out, &number).expect("a vector takes all bytes");
                 self.decoder.count(0)
+            }
+            (Type::Bool, bytes) => {
+                self.out.extend_from_slice(if value::boolean(bytes)? {
+                    b"true"
+                } else {
+                    b"false"
+                });
+                self.decoder.count(0)
+            }
+            (ty @ (Type::Timestamp | Type::Date | Type::Decimal(_)), bytes)
+                if let Reply::Text(text) = integer(ty, value::integer(ty, bytes)?) =>
+            {
+                self.decoder.count(text.len())?;
+                let mut json = text.into();
+                restyle(self.writer.styles, ty, &mut json);
+                serde_json::to_writer(&mut self.out, &json).expect("a vector takes all bytes");
+                Ok(())
+            }
+            (Type::Map(key, item), mut bytes) if **key == Type::Text && has_sorted_keys(bytes) => {
+                self.out.push(b'{');
+                while !bytes.is_empty() {
+                    self.value(key, take_child(&mut bytes)?, depth + 1)?;
+                    self.out.push(b':');
+                    self.value(item, take_child(&mut bytes)?, depth + 1)?;
+                    self.out.push(b',');
+                }
+                self.close(b'}')
             }
             (ty, bytes) => {
                 let reply = self.decoder.value(ty, bytes, depth)?;

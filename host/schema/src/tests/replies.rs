@@ -65,6 +65,19 @@ fn an_encoded_reply_has_the_json_of_its_value_and_counts_its_size() {
 }
 
 #[test]
+fn a_map_has_the_same_json_in_any_order_of_its_keys() {
+    let ty = || json!({"map": ["text", {"option": "bool"}]});
+    let pairs: [&[u8]; 3] = [b"\x01a\x02\x01\x01", b"\x01a\x00", b"\x01\"\x02\x01\x00"];
+    for bytes in pairs
+        .iter()
+        .flat_map(|one| pairs.map(|other| [*one, other].concat()))
+    {
+        assert!(decode(ty(), &bytes, AMPLE).is_ok());
+        assert!(decode(ty(), &bytes[..bytes.len() - 1], AMPLE).is_err());
+    }
+}
+
+#[test]
 fn a_record_has_its_fields_in_declared_order_with_nil_for_absent_ones() {
     let mut written = record(&[
         ("z", json!("u64")),
