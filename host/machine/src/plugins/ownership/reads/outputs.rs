@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hostd_protocol::{Reply, hex};
+use hostd_schema::encoding::cursor;
 use hostd_schema::{Dates, Schema, Type, decimal};
 use serde_json::Value;
 
@@ -33,9 +34,12 @@ enum Kind {
 }
 
 impl Output {
-    /// Adds a text, and also its contents if it is JSON, which has escapes.
+    /// Adds a text, and also its contents if it is JSON, which has escapes, or a cursor.
     pub(super) fn add_text(&mut self, text: &str) {
         self.0.extend([text, "\n"]);
+        if let Some(position) = cursor::shown_by(text.as_bytes()) {
+            self.0.extend([&*String::from_utf8_lossy(&position), "\n"]);
+        }
         if text.starts_with(['{', '[', '"'])
             && let Ok(json) = serde_json::from_str(text)
         {
@@ -209,6 +213,13 @@ fn numbers(text: &str) -> Vec<i128> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_text_is_found_in_a_cursor() {
+        let mut output = Output::default();
+        output.add_json(&serde_json::json!({"next": cursor::of_query(b"\x03\x06Aarhus\x01", 7)}));
+        assert_eq!(output.count("Aarhus"), 1);
+    }
 
     #[test]
     fn numbers_are_found_in_text_but_not_in_hashes() {
