@@ -22,6 +22,7 @@ mod getrandom;
 mod go;
 mod inputs;
 mod language;
+mod place;
 mod source_lines;
 pub mod steps;
 mod toolchain;
@@ -38,6 +39,7 @@ use cargo::advice::{self, Failure};
 pub use component::componentize;
 pub use inputs::Inputs;
 pub use language::{Language, NoManifest};
+pub use place::{from_here, place_of_sql};
 pub use toolchain::{Toolchain, find, install};
 pub use typescript::npm_workspace;
 

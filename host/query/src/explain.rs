@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::declaration::Returns;
 use crate::plan::{Plan, Step};
-use crate::program::{Program, Select};
+use crate::program::{Output, Program, Select};
 use crate::queries::Query;
 
 /// A line of a plan, with the lines that belong to it.
@@ -80,7 +80,9 @@ impl Query {
         inner.sort_by_key(|(_, select)| select.at.start);
         for (number, select) in inner {
             let line = 1 + self.sql[..select.at.start].matches('\n').count();
-            let runs = if select.outer.is_empty() {
+            // Only the values of an operand are kept for the next row.
+            let is_kept = matches!(select.output, Output::Nothing | Output::Operand(_));
+            let runs = if select.outer.is_empty() && (is_kept || whole.from.is_empty()) {
                 ""
             } else {
                 ", for each row"
@@ -139,16 +141,20 @@ impl Query {
             add(format!("sort by {}", terms.collect::<Vec<_>>().join(", ")));
         }
         if select.limit.is_some() {
-            let stops = select.grouping.is_none()
-                && (plan.is_sorted || early.iter().any(|step| step.presorted.is_some()));
+            let presorted = early.iter().find_map(|step| step.presorted.as_ref());
+            let reading = match presorted {
+                _ if select.grouping.is_some() => "reads all rows first".into(),
+                _ if plan.is_sorted => "stops early".into(),
+                Some(it) if it.terms < select.order.len() => format!(
+                    "stops after all rows with the last {}",
+                    select.order[it.terms - 1].text
+                ),
+                Some(_) => "stops early".into(),
+                None => "reads all rows first".into(),
+            };
             add(format!(
-                "{}, {}",
+                "{}, {reading}",
                 if is_paged { "page" } else { "limit" },
-                if stops {
-                    "stops early"
-                } else {
-                    "reads all rows first"
-                }
             ));
         }
         lines.extend(late.iter().map(|step| self.explain_step(select, step)));
@@ -181,9 +187,7 @@ impl Query {
             "{verb} {table}{alias} by {}",
             order.index.as_deref().unwrap_or("primary key")
         )];
-        let is_covered = access.totals.is_none()
-            && order.index.is_some()
-            && slot.used.iter().all(|field| order.covers[*field].is_some());
+        let is_covered = access.totals.is_none() && order.index.is_some() && access.is_covering;
         let notes = [
             (
                 step.presorted.as_ref().is_some_and(|it| it.is_reversed),

@@ -49,11 +49,15 @@ impl Budget {
     }
 
     pub(crate) fn spend(&mut self, steps: usize, at: Place) -> Result<(), Problem> {
-        let Some(left) = self.0.checked_sub(steps) else {
+        self.0 = self.0.saturating_sub(steps);
+        if self.is_spent() {
             return at.fail("the plugin's queries take too long to plan; use fewer joins and optional filters in one query");
-        };
-        self.0 = left;
+        }
         Ok(())
+    }
+
+    pub(crate) fn is_spent(&self) -> bool {
+        self.0 == 0
     }
 }
 
@@ -89,6 +93,8 @@ pub struct QueryProblem {
     pub place: Range<usize>,
     /// What is wrong, and what to do.
     pub message: String,
+    /// The first problem of each later query that has one.
+    pub further: Vec<Self>,
 }
 
 impl QueryProblem {

@@ -137,10 +137,20 @@ pub(crate) enum Expr {
     Like(Box<[Expr; 2]>),
     Concat(Box<[Expr; 2]>),
     Lower(Box<Expr>),
+    Absolute(Box<Expr>),
     /// The float of an integer.
     Float(Box<Expr>),
     /// The day of a timestamp, in UTC.
     Date(Box<Expr>),
+    /// The start of a timestamp's period, in UTC.
+    Truncate(Period, Box<Expr>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Period {
+    /// Of so many seconds, counted from a Monday.
+    Seconds(u32),
+    Months(u8),
 }
 
 /// What stands after `IN`.
@@ -248,8 +258,10 @@ impl Expr {
             Self::Not(one)
             | Self::IsNull(one)
             | Self::Lower(one)
+            | Self::Absolute(one)
             | Self::Float(one)
-            | Self::Date(one) => (vec![one], None),
+            | Self::Date(one)
+            | Self::Truncate(_, one) => (vec![one], None),
             Self::And(all) | Self::Or(all) | Self::Case(all) | Self::Coalesce(all) => {
                 (all.iter().collect(), None)
             }

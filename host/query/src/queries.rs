@@ -16,6 +16,7 @@ use crate::syntax::parse;
 pub const PLANNER: u32 = 1;
 
 const QUERIES_MAX: usize = 1024;
+const PROBLEMS_MAX: usize = 20;
 
 /// The queries of a plugin.
 #[derive(Debug, Default)]
@@ -43,6 +44,7 @@ impl Queries {
                 sql: String::new(),
                 place: 0..0,
                 message,
+                further: Vec::new(),
             })
         };
         let Document { planner, queries } = serde_json::from_str(exported)
@@ -62,7 +64,7 @@ impl Queries {
         schema.validate_queries(&types).map_err(general)?;
         let (mut tables, mut budget, mut ids) =
             (Tables::new(schema), Budget::new(), BTreeSet::new());
-        let mut all = Vec::new();
+        let (mut all, mut problems) = (Vec::new(), Vec::new());
         for declaration in queries {
             let id = hostd_schema::encoding::hash(&declaration.name);
             let prepared = if ids.insert(id) {
@@ -85,16 +87,27 @@ impl Queries {
                 }),
                 Err(Problem { at, message }) => {
                     let message = shortened(&message, 1000).into_owned();
-                    return Err(Box::new(QueryProblem {
+                    problems.push(QueryProblem {
                         query: name,
                         sql,
                         place: at.start..at.end,
                         message,
-                    }));
+                        further: Vec::new(),
+                    });
+                    if budget.is_spent() || problems.len() == PROBLEMS_MAX {
+                        break;
+                    }
                 }
             }
         }
-        Ok(Self(all))
+        let mut problems = problems.into_iter();
+        match problems.next() {
+            None => Ok(Self(all)),
+            Some(first) => Err(Box::new(QueryProblem {
+                further: problems.collect(),
+                ..first
+            })),
+        }
     }
 
     /// All, in their declared order.

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use hostd_schema::encoding::{self, key};
 use hostd_schema::{Schema, Type};
 
+pub(crate) const DAY_NS: i128 = 86_400_000_000_000;
+
 /// The type of an expression, without whether it can be absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -107,7 +109,7 @@ impl Kind {
             Self::Enum(variants) => {
                 Value::Int(variants.tags.iter().position(|tag| tag == bytes)? as i128)
             }
-            _ => Value::Int(integer(bytes)?),
+            _ => Value::Int(encoding::integer_of(bytes)?),
         })
     }
 
@@ -196,20 +198,6 @@ impl fmt::Display for Kind {
             },
         })
     }
-}
-
-/// Reads an integer in the value encoding. A loop over its few bytes is faster than a copy of unknown length.
-#[inline]
-pub(crate) fn integer(bytes: &[u8]) -> Option<i128> {
-    let Some((last, rest)) = bytes.split_last() else {
-        return Some(0);
-    };
-    let first = i128::from(*last as i8);
-    (bytes.len() <= 16).then(|| {
-        rest.iter()
-            .rev()
-            .fold(first, |number, byte| number << 8 | i128::from(*byte))
-    })
 }
 
 /// Gives equal floats the same bits, on every processor.

@@ -63,7 +63,7 @@ pub(super) fn run(global: &Global, arguments: Build) -> Result<(), Exit> {
         None => hostd_plugin_build::write_component(&file, &built.component)
             .map_err(|error| Exit::Build(format!("{error:#}")))?,
     }
-    let file = super::check::from_here(&file);
+    let file = hostd_plugin_build::from_here(&file);
     report.print(global.output, &file)?;
     if let Some(advice) = &report.strict_advice {
         crate::output::note(advice);

@@ -491,7 +491,22 @@ fn a_slow_query_fails_the_build_at_its_line(sdk: Sdk) -> Result<()> {
     )?;
     let advises = said.contains(&source) && said.contains("Add an index on (score)");
     ensure!(!is_built && advises, "{said}");
-    Ok(())
+
+    share_compiled_with_hostctl(&project.join("target/hostd-dev"))?;
+    let (log, mut dev) = (
+        place.path().join("dev.log"),
+        Command::new(Artifacts::locate()?.hostd),
+    );
+    dev.args(["dev", "--plugin", ".", "-a", &free_address()?.to_string()]);
+    let mut dev = dev
+        .current_dir(&project)
+        .stdout(std::fs::File::create(&log)?)
+        .spawn()?;
+    let said = || std::fs::read_to_string(&log).unwrap_or_default();
+    let named = wait_for(&source, WAIT_TIMEOUT, || said().contains(&source));
+    Signal::Term.send(dev.id())?;
+    dev.wait()?;
+    named.map(drop).context(said())
 }
 
 fn unit_tests_pass(sdk: Sdk) -> Result<()> {

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use futures_util::future::BoxFuture;
 use hostd_gateway::Listeners;
-use hostd_machine::{Plugin, View};
+use hostd_machine::{Engine, Plugin, View};
 use hostd_outbox::Offline;
 use hostd_plugin_build::Inputs;
 use hostd_protocol::Activated;
@@ -222,8 +222,14 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             restored = restore => restored?,
         }
     }
-    let environment =
-        Environment::of_system(&config, engine, credentials.into(), doors, &directory).await?;
+    let environment = Environment::of_system(
+        &config,
+        Arc::clone(&engine),
+        credentials.into(),
+        doors,
+        &directory,
+    )
+    .await?;
     let (views, is_copy) = (environment.machine.views(), copy.is_some());
     let node = Box::pin(start(
         config.clone(),
@@ -234,7 +240,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     .await?;
     let mut migrations = Migrations::default();
     let sources = [declared, named.clone()].concat();
-    let mut watched = take_up_all(&node, sources, &mut migrations, is_copy).await;
+    let mut watched = take_up_all((&node, &engine), sources, &mut migrations, is_copy).await;
     if let Some(project) = &mut project {
         project.apply(&node, &data).await?;
     }
@@ -264,7 +270,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             tokio::time::sleep(SETTLE).await;
             if let Some(file) = changes.changed() {
                 print::changed(&file);
-                take_up_and_watch(&node, source, changes, &mut migrations, is_copy).await;
+                take_up_and_watch((&node, &engine), source, changes, &mut migrations, is_copy)
+                    .await;
                 warn_of_plugins(&views.latest());
             }
         }
@@ -275,7 +282,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
             match project.sources() {
                 Ok(declared) => {
                     let sources = [declared, named.clone()].concat();
-                    watched = take_up_all(&node, sources, &mut migrations, is_copy).await;
+                    watched =
+                        take_up_all((&node, &engine), sources, &mut migrations, is_copy).await;
                 }
                 Err(error) => print::say(&error.to_string()),
             }
@@ -350,7 +358,7 @@ fn print_read(read: &crate::service::Read<'_>, is_copy: bool) {
 
 /// Builds and activates each source once, and returns what to watch.
 async fn take_up_all(
-    node: &Node,
+    node: (&Node, &Arc<Engine>),
     sources: Vec<Source>,
     migrations: &mut Migrations,
     is_copy: bool,
@@ -368,7 +376,7 @@ async fn take_up_all(
 
 /// Builds and activates the plugin, and tells `changes` which files the build has read.
 async fn take_up_and_watch(
-    node: &Node,
+    node: (&Node, &Arc<Engine>),
     source: &Source,
     changes: &mut Changes,
     migrations: &mut Migrations,
@@ -399,7 +407,11 @@ async fn take_up_and_watch(
 }
 
 /// Builds the plugin and activates it. Errors are printed, for the author to correct.
-async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activated> {
+async fn take_up(
+    (node, engine): (&Node, &Arc<Engine>),
+    source: &Source,
+    is_copy: bool,
+) -> Option<Activated> {
     print::building(source.path());
     let building = source.clone();
     let built = tokio::task::spawn_blocking(move || building.build()).await;
@@ -437,7 +449,18 @@ async fn take_up(node: &Node, source: &Source, is_copy: bool) -> Option<Activate
     });
     // The node compiles during the upload. The activation waits for that compilation, and reports its errors.
     let before = node.replica.views().latest();
-    let (_, upgraded) = tokio::join!(node.replica.compile(&component), upgrade);
+    let (compiled, upgraded) = tokio::join!(node.replica.compile(&component), upgrade);
+    // The node's error names only the first wrong query, and no source.
+    if compiled.is_err() && upgraded.is_err() {
+        let (own, engine) = (source.clone(), Arc::clone(engine));
+        let problems = tokio::task::spawn_blocking(move || own.query_problems(&engine, &component));
+        if let Ok(problems @ [_, ..]) = problems.await.as_deref() {
+            for problem in problems {
+                print::not_built(source.path(), problem);
+            }
+            return None;
+        }
+    }
     let upgraded = upgraded.map(|reply| Activated::from(&reply));
     let after = node.replica.views().latest();
     if let Ok(Activated { plugin, .. }) = &upgraded

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use hostd_install::{Location, locate_plugin};
-use hostd_machine::Plugin;
-use hostd_plugin_build::{Inputs, Language, Options};
+use hostd_machine::{Engine, Plugin, PluginError};
+use hostd_plugin_build::{Inputs, Language, Options, place_of_sql};
 use hostd_protocol::Limits;
 use hostd_protocol::text::one_line;
 
@@ -73,6 +73,23 @@ impl Source {
         let file = hostd_files::read(&self.path, limit).map_err(|error| error.to_string())?;
         // On one line, also if it quotes a name of the component with line breaks.
         Plugin::component_bytes(&file).map_err(|error| one_line(&error.to_string()).into_owned())
+    }
+
+    /// What is wrong with the queries of its component, each with its line in the sources.
+    pub(super) fn query_problems(&self, engine: &Engine, component: &[u8]) -> Vec<String> {
+        let problems = engine.inspect(component).unwrap_or_default().problems;
+        let (Origin::Directory(_), [PluginError::Query(first), ..]) = (self.origin, &problems[..])
+        else {
+            return Vec::new();
+        };
+        let all = std::iter::once(&**first).chain(&first.further);
+        all.map(
+            |it| match place_of_sql(&it.sql, it.place.start, &self.path) {
+                Some(place) => format!("{place}: in `{}`, {}", it.query, one_line(&it.message)),
+                None => one_line(&it.to_string()).into_owned(),
+            },
+        )
+        .collect()
     }
 
     /// Adds the files that the last build has read. After an error, some may be missing.

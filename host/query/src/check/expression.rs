@@ -4,9 +4,9 @@ use hostd_schema::{Type, decimal, encoding};
 
 use super::{Checked, Checker, Purpose};
 use crate::problem::{Place, alternatives};
-use crate::program::{Aggregate, Column, Comparison, Expr, Function, Operator, Set};
+use crate::program::{Aggregate, Column, Comparison, Expr, Function, Operator, Period, Set};
 use crate::syntax::{self, Call, Case, Form, Name};
-use crate::value::{Kind, Value};
+use crate::value::{DAY_NS, Kind, Value};
 
 /// How deeply operators may be nested. The executor uses recursion.
 const DEPTH_MAX: usize = 64;
@@ -14,7 +14,19 @@ const DEPTH_MAX: usize = 64;
 /// The number of decimal digits that an `i128` holds.
 const SCALE_MAX: u8 = 38;
 
-const FUNCTIONS: &str = "count, sum, min, max, avg, round, coalesce, lower and date";
+const FUNCTIONS: &str =
+    "count, sum, min, max, avg, round, abs, coalesce, nullif, lower, date and date_trunc";
+
+const PERIODS: [(&str, Period); 8] = [
+    ("second", Period::Seconds(1)),
+    ("minute", Period::Seconds(60)),
+    ("hour", Period::Seconds(3600)),
+    ("day", Period::Seconds(86_400)),
+    ("week", Period::Seconds(7 * 86_400)),
+    ("month", Period::Months(1)),
+    ("quarter", Period::Months(3)),
+    ("year", Period::Months(12)),
+];
 
 pub(super) struct Typed {
     pub(super) expr: Expr,
@@ -140,7 +152,10 @@ fn number(digits: &str, hint: Option<&Kind>, at: Place) -> Checked<Typed> {
 /// A literal in quotes.
 fn quoted(text: &str, hint: Option<&Kind>, at: Place) -> Checked<Typed> {
     let (kind, ty) = match hint {
-        Some(Kind::Integer | Kind::Decimal(_) | Kind::Float) => return number(text, hint, at),
+        Some(kind @ (Kind::Integer | Kind::Decimal(_) | Kind::Float)) => {
+            return number(text, hint, at)
+                .or_else(|_| at.fail(format!("this is text, but must be {kind}")));
+        }
         Some(kind @ Kind::Enum(variants)) => {
             let names = variants.names.iter().map(String::as_str);
             return match names.clone().position(|name| name == text) {
@@ -277,9 +292,13 @@ impl Checker<'_, '_> {
                 Expr::Like(pair(it))
             }),
             Form::Concat(both) => {
-                Typed::of(self.all_of_kind(&**both, &Kind::Text)?, Kind::Text, |it| {
-                    Expr::Concat(pair(it))
-                })
+                let operands = self.all_of_kind(&**both, &Kind::Text).map_err(|mut problem| {
+                    if problem.message.ends_with("must be text") {
+                        problem.message += "; select it as a field of its own, and join the two in the command";
+                    }
+                    problem
+                })?;
+                Typed::of(operands, Kind::Text, |it| Expr::Concat(pair(it)))
             }
             Form::InValues(all) => {
                 let operands = self.comparable(&Vec::from_iter(all))?;
@@ -391,7 +410,7 @@ impl Checker<'_, '_> {
             .any(|scope| !self.candidates(&scope.from, &name.text).is_empty())
     }
 
-    fn resolve(&mut self, table: Option<&Name>, name: &Name) -> Checked<Column> {
+    pub(super) fn resolve(&mut self, table: Option<&Name>, name: &Name) -> Checked<Column> {
         let levels: Vec<_> = match table {
             Some(alias) => vec![vec![self.slot(alias)?]],
             None => self
@@ -429,10 +448,20 @@ impl Checker<'_, '_> {
                 "there is no field `{text}`; for the argument, write `:{text}`"
             ));
         }
-        name.at.fail(format!(
-            "there is no field `{text}`; {}",
+        let aliases = self.scopes.iter().flat_map(|scope| &scope.aliases);
+        let advice = if table.is_none() && self.sql[name.at.start..].starts_with('"') {
+            format!(
+                "for a text, write '{text}', or else {}",
+                alternatives(text, fields())
+            )
+        } else if table.is_none() && syntax::find(text, aliases.map(String::as_str)).is_some() {
+            "only ORDER BY and GROUP BY know the names that AS gives, so repeat the expression"
+                .into()
+        } else {
             alternatives(text, fields())
-        ))
+        };
+        name.at
+            .fail(format!("there is no field `{text}`; {advice}"))
     }
 
     /// Whether the row of a slot can be missing.
@@ -582,11 +611,67 @@ impl Checker<'_, '_> {
             }
             ("lower", text @ [_]) => Ok(Typed::of(self.all_of_kind(text, &Kind::Text)?, Kind::Text, |it| Expr::Lower(only(it)))),
             ("date", time @ [_]) => Ok(Typed::of(self.all_of_kind(time, &Kind::Timestamp)?, Kind::Date, |it| Expr::Date(only(it)))),
+            ("date_trunc", [period, time]) => self.truncated(period, time),
+            ("nullif", [value, other]) => {
+                let is_equal = self.comparison(Comparison::Equal, [value, other])?.expr;
+                let value = self.comparable(&[value, other])?.remove(0);
+                let expr = Expr::Case(vec![is_equal, Expr::Constant(Value::Null), value.expr]);
+                Ok(Typed { expr, is_nullable: true, ..value })
+            }
+            ("abs", [value]) => self.absolute(value),
+            ("date_trunc" | "nullif", _) => at.fail(format!("`{name}` takes two values")),
+            ("ifnull" | "isnull" | "nvl", _) => at.fail(format!("`{name}` is not supported; write `coalesce`")),
+            ("array_agg" | "json_agg" | "jsonb_agg" | "string_agg" | "group_concat", _) => {
+                at.fail(format!("`{name}` is not supported; fill a list with `array(select …)`"))
+            }
+            ("date_part" | "strftime" | "to_char" | "month" | "year", _) => {
+                at.fail(format!("`{name}` is not supported; to group by a period, write `date_trunc('month', …)`"))
+            }
             ("round", _) => at.fail("`round` takes a number, and then a literal from 0 to 28"),
-            ("count" | "sum" | "min" | "max" | "avg" | "coalesce" | "lower" | "date", _) => at.fail(format!("`{name}` takes one value")),
+            ("count" | "sum" | "min" | "max" | "avg" | "abs" | "coalesce" | "lower" | "date", _) => at.fail(format!("`{name}` takes one value")),
             ("now", _) => at.fail("`now` is not supported; compute the time in the command, and pass it as an argument"),
             _ => call.name.at.fail(format!("the function `{name}` is not supported; there are {FUNCTIONS}")),
         }
+    }
+
+    /// A date stays a date.
+    fn truncated(&mut self, period: &syntax::Expr, time: &syntax::Expr) -> Checked<Typed> {
+        let names = PERIODS.iter().map(|it| it.0);
+        let number = match &period.form {
+            Form::Text(name) => syntax::find(name, names.clone()),
+            _ => None,
+        };
+        let Some(period) = number.map(|it| PERIODS[it].1) else {
+            let names = names.collect::<Vec<_>>().join("', '");
+            return period.at.fail(format!("write one of '{names}'"));
+        };
+        let typed = self.expression(time, Some(&Kind::Timestamp))?;
+        match typed.kind {
+            Kind::Timestamp => Ok(Typed::of(vec![typed], Kind::Timestamp, |it| {
+                Expr::Truncate(period, only(it))
+            })),
+            Kind::Date => Ok(Typed::of(vec![typed], Kind::Date, |mut it| {
+                it.push(Expr::Constant(Value::Int(DAY_NS)));
+                let midnight = Expr::Arithmetic(Operator::Multiply, pair(it));
+                Expr::Date(Expr::Truncate(period, midnight.into()).into())
+            })),
+            kind => time
+                .at
+                .fail(format!("this is {kind}, but must be a timestamp or a date")),
+        }
+    }
+
+    fn absolute(&mut self, tree: &syntax::Expr) -> Checked<Typed> {
+        let typed = self.expression(tree, None)?;
+        if typed.kind.scale().is_none() && typed.kind != Kind::Float {
+            return tree
+                .at
+                .fail(format!("this is {}, but must be a number", typed.kind));
+        }
+        Ok(Typed {
+            expr: Expr::Absolute(typed.expr.into()),
+            ..typed
+        })
     }
 
     /// The sum and the count.
@@ -722,7 +807,13 @@ fn unify(operands: Vec<Typed>, at: Place) -> Checked<(Vec<Typed>, Kind)> {
         .cloned()
         .unwrap_or(Kind::Unknown);
     let widen = |typed: Typed| {
-        let problem = format!("{} does not go with {kind}", typed.kind);
+        let advice = match (&typed.kind, &kind) {
+            (Kind::Date, Kind::Timestamp) | (Kind::Timestamp, Kind::Date) => {
+                "; use two timestamps, or `date(…)`, which no index serves"
+            }
+            _ => "",
+        };
+        let problem = format!("{} does not go with {kind}{advice}", typed.kind);
         typed.widened(&kind).map_or_else(|| at.fail(problem), Ok)
     };
     Ok((

@@ -83,6 +83,8 @@ struct Scope {
     /// `None` in the clauses that can have no aggregates.
     aggregates: Option<Vec<Aggregate>>,
     outer: BTreeSet<Column>,
+    /// The names that `AS` gives to its items.
+    aliases: Vec<String>,
 }
 
 /// What the rows of a select are for.
@@ -204,6 +206,12 @@ impl Checker<'_, '_> {
         select.stops_early = tree.limit.is_some() || matches!(purpose, Purpose::Exists);
         self.scopes.push(Scope {
             has_group_by: !tree.group_by.is_empty(),
+            aliases: (tree.items.iter())
+                .filter_map(|item| match item {
+                    Item::One(_, Some(alias)) => Some(alias.text.clone()),
+                    _ => None,
+                })
+                .collect(),
             ..Scope::default()
         });
         for source in &tree.from {
@@ -224,7 +232,7 @@ impl Checker<'_, '_> {
             } else {
                 self.selected(tree, key)?
             };
-            keys.push((self.scalar(named, None)?, named.at));
+            keys.push((self.varying(named)?, named.at));
         }
 
         self.scope().aggregates = Some(Vec::new());
@@ -257,7 +265,7 @@ impl Checker<'_, '_> {
         let is_paged = matches!(purpose, Purpose::Result(_, Returns::Page));
         for term in &tree.order_by {
             let named = self.selected(tree, &term.expr)?;
-            let typed = self.scalar(named, None)?;
+            let typed = self.varying(named)?;
             let has_greatest_nulls =
                 typed.is_nullable && term.nulls_first == Some(term.is_descending);
             select.order.push(Term {
@@ -297,6 +305,14 @@ impl Checker<'_, '_> {
             column,
             has_one_row,
         })
+    }
+
+    /// A term of `ORDER BY` or `GROUP BY`. Whoever writes a text or an argument there means the field of that name.
+    fn varying(&mut self, tree: &syntax::Expr) -> Checked<Typed> {
+        if matches!(tree.form, Form::Argument(_) | Form::Text(_)) {
+            return tree.at.fail("this is the same for all rows, and names no field; declare a query for each order, or write `case when :sort = 'name' then name end`");
+        }
+        self.scalar(tree, None)
     }
 
     fn extreme(&self, aggregates: &[Aggregate]) -> Option<Term> {

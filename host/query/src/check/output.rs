@@ -195,8 +195,15 @@ impl Checker<'_, '_> {
         let resolved = self.schema.resolve(target.ty);
         let (output, is_nullable, at) = match (filling, resolved) {
             (Filling::Named(named), Type::Record(fields)) if self.depth < DEPTH_MAX => {
+                let joined = if is_optional {
+                    self.left_joined(named)?
+                } else {
+                    None
+                };
                 self.depth += 1;
-                let output = self.record((fields, target), named, &[], named[0].1)?;
+                let output = self.joined_record(joined, |checker| {
+                    checker.record((fields, target), named, &[], named[0].1)
+                })?;
                 self.depth -= 1;
                 return Ok(output);
             }
@@ -237,12 +244,10 @@ impl Checker<'_, '_> {
             ) if !self.has_column(name)
                 && let Ok(slot) = self.slot(name) =>
             {
-                // Inside the record, the row is there.
-                let is_nullable = self.can_be_missing(slot);
-                let is_left = std::mem::take(&mut self.program.slots[slot].is_left);
-                let record = self.record((fields, target), &[], &[(slot, *at)], *at)?;
-                self.program.slots[slot].is_left = is_left;
-                (Output::IfJoined(slot, record.into()), is_nullable, *at)
+                let record = self.joined_record(Some(slot), |checker| {
+                    checker.record((fields, target), &[], &[(slot, *at)], *at)
+                })?;
+                (record, self.can_be_missing(slot), *at)
             }
             (Filling::Expr(tree), _) => {
                 self.budget.spend(size(self.schema, target.ty), tree.at)?;
@@ -263,6 +268,38 @@ impl Checker<'_, '_> {
             ));
         }
         Ok(output)
+    }
+
+    /// The slot of all plain columns among the items of a record, if they have one and its row can be missing.
+    fn left_joined(&mut self, named: &[(&str, Place, &syntax::Expr)]) -> Checked<Option<usize>> {
+        let mut slots = Vec::new();
+        for (.., expr) in named {
+            if let Form::Column(table, name) = &expr.form
+                && (table.is_some() || self.has_column(name))
+            {
+                slots.push(self.resolve(table.as_ref(), name)?.slot);
+            }
+        }
+        slots.dedup();
+        Ok(slots
+            .first()
+            .copied()
+            .filter(|slot| slots.len() == 1 && self.can_be_missing(*slot)))
+    }
+
+    /// A record that is absent if the row of a slot is. Inside it, the row is there.
+    fn joined_record(
+        &mut self,
+        slot: Option<usize>,
+        record: impl FnOnce(&mut Self) -> Checked<Output>,
+    ) -> Checked<Output> {
+        let Some(slot) = slot else {
+            return record(self);
+        };
+        let is_left = std::mem::take(&mut self.program.slots[slot].is_left);
+        let record = record(self)?;
+        self.program.slots[slot].is_left = is_left;
+        Ok(Output::IfJoined(slot, record.into()))
     }
 
     fn value(&mut self, typed: Typed, target: Target<'_>, at: Place) -> Checked<Output> {

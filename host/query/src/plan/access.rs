@@ -15,6 +15,8 @@ pub(crate) struct Access {
     pub(crate) bounds: Vec<Bound>,
     /// Whether each combination of the keys has at most one row.
     pub(crate) is_unique: bool,
+    /// Whether its keys have all fields that the query uses.
+    pub(crate) is_covering: bool,
     /// The conditions that make it read less than the whole table.
     pub(crate) narrowing: Vec<usize>,
     /// Those among them that need no further test.
@@ -81,6 +83,10 @@ impl Planner<'_> {
         let of = |field: usize| restrictions.iter().filter(move |it| it.field == field);
         let mut access = Access {
             order: number,
+            is_covering: self.program.slots[slot]
+                .used
+                .iter()
+                .all(|it| order.covers[*it].is_some()),
             ..Access::default()
         };
         for (field, wanted) in &order.conditions {

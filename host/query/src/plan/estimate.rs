@@ -25,6 +25,15 @@ fn equal_share(kind: &Kind, is_first: bool) -> f64 {
     }
 }
 
+/// The share of rows on one side of a bound. A number in the SQL, as in `stock > 0`, usually leaves out only a few.
+fn range_share(kind: &Kind, bound: &Expr) -> f64 {
+    if matches!(bound, Expr::Constant(_)) && (kind.scale().is_some() || *kind == Kind::Float) {
+        0.6
+    } else {
+        0.3
+    }
+}
+
 fn set_size(set: &Set) -> f64 {
     if let Set::Values(values) = set {
         values.len() as f64
@@ -49,7 +58,7 @@ pub(super) fn condition_share(
         Test::Equal(_) | Test::EqualInLowercase(_) | Test::Item(_) => equal,
         Test::In(set) => (equal * set_size(set)).min(0.9),
         Test::Like(_) => 0.001,
-        Test::From(..) | Test::To(..) => 0.3,
+        Test::From(bound, _) | Test::To(bound, _) => range_share(&table.fields[*field].kind, bound),
         Test::Absent | Test::Present => 0.5,
     }
 }
@@ -77,7 +86,9 @@ pub(super) fn access(table: &Table, access: &Access) -> (f64, f64) {
     for bound in &access.bounds {
         rows *= match bound {
             Bound::Present => 0.5,
-            Bound::From(..) | Bound::To(..) if access.bounds.len() == 1 => 0.3,
+            Bound::From(bound, _) | Bound::To(bound, _) if access.bounds.len() == 1 => {
+                range_share(&order.parts[access.keys.len()].kind, bound)
+            }
             Bound::From(..) | Bound::To(..) => 0.1,
             Bound::Prefix(_) => 0.001,
         };

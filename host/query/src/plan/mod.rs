@@ -238,6 +238,21 @@ impl Planner<'_> {
         if may_sort && !slot.is_left {
             step.presorted = self.presorted(step.slot, &step.access, bound);
         }
+        // The absent values at the start of an index are no minimum.
+        let order = &slot.table.orders[step.access.order];
+        if step.presorted.is_some()
+            && step.access.bounds.is_empty()
+            && let Some(part) = order.parts.get(step.access.keys.len())
+            && slot.table.fields[part.field].is_optional
+            && let Some(extreme) = select.grouping.as_ref().and_then(|it| it.extreme.as_ref())
+            && extreme.expr
+                == Expr::Column(Column {
+                    slot: step.slot,
+                    field: part.field,
+                })
+        {
+            step.access.bounds.push(Bound::Present);
+        }
         let is_in_order = step.presorted.is_some() || select.order.is_empty() && bound == 0;
         let stops_early = match select.grouping {
             Some(_) => step.presorted.is_some(),
@@ -245,7 +260,12 @@ impl Planner<'_> {
         };
         let is_bounded = step.filters.is_empty()
             && (stops_early && bound == 0 && pending.is_none() || step.access.totals.is_some());
-        step.is_scan = step.access.narrowing.is_empty() && !is_bounded;
+        // `IS NOT NULL` keeps most rows, unless the author has made a partial index for it.
+        let is_wide = !step.filters.is_empty()
+            && order.conditions.is_empty()
+            && step.access.keys.is_empty()
+            && matches!(step.access.bounds[..], [Bound::Present]);
+        step.is_scan = (step.access.narrowing.is_empty() || is_wide) && !is_bounded;
         let is_forbidden = step.is_scan && !self.scans.contains(&slot.table.name);
 
         let kept: f64 = step
@@ -263,10 +283,8 @@ impl Planner<'_> {
             };
             read = read.min(heads * estimate::WANTED_ROWS / kept / pending.unwrap_or(1.0));
         }
-        let order = &slot.table.orders[step.access.order];
-        let fetches = order.index.is_some()
-            && step.access.totals.is_none()
-            && slot.used.iter().any(|it| order.covers[*it].is_none());
+        let fetches =
+            order.index.is_some() && step.access.totals.is_none() && !step.access.is_covering;
         let row_cost = 1.0
             + f64::from(u8::from(fetches))
             + f64::from(u8::from(step.presorted.is_none())) / 2.0;

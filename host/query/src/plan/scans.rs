@@ -3,7 +3,8 @@
 use super::restriction::{Restriction, Test};
 use super::{Plan, Planner};
 use crate::problem::Problem;
-use crate::program::{Expr, Function, Slots};
+use crate::program::{Expr, Function, Output, Slots};
+use crate::table::Order;
 
 impl Planner<'_> {
     /// `given` has a bit for each optional filter.
@@ -96,13 +97,31 @@ impl Planner<'_> {
         } else {
             fields.extend(range);
         }
+        if is_unfiltered
+            && select.stops_early
+            && select.order.iter().any(|it| it.has_greatest_nulls)
+        {
+            return "An index has absent values first, so remove NULLS FIRST or NULLS LAST, or add IS NOT NULL".into();
+        }
+        let ignores_case = |field| {
+            (restrictions.iter()).any(|it| {
+                it.field == field && matches!(it.test, Test::EqualInLowercase(_) | Test::Like(_))
+            })
+        };
+        let exists = |order: &Order| {
+            let own = order
+                .parts
+                .iter()
+                .map(|part| (part.field, part.ignores_case));
+            order.conditions.is_empty() && own.eq(fields.iter().map(|it| (*it, ignores_case(*it))))
+        };
+        if totals.is_empty() && table.orders.iter().any(exists) {
+            fields.clear();
+        }
         let mut names = Vec::new();
         for field in fields {
-            let ignores_case = |it: &Restriction<'_>| {
-                it.field == field && matches!(it.test, Test::EqualInLowercase(_) | Test::Like(_))
-            };
             let name = &table.fields[field].name;
-            let name = if restrictions.iter().any(ignores_case) {
+            let name = if ignores_case(field) {
                 format!("{name} ignoring case")
             } else {
                 name.clone()
@@ -113,8 +132,10 @@ impl Planner<'_> {
         }
         match () {
             () if !names.is_empty() => format!("Add an index on ({}){totals}", names.join(", ")),
+            () if is_unfiltered && matches!(select.output, Output::Operand(_)) && select.grouping.is_none() => "Add a filter, or write EXISTS in place of IN".into(),
             () if is_unfiltered && !select.stops_early && select.grouping.is_none() => "Add a filter or a LIMIT".into(),
-            () => "Add a filter that compares an indexed field with a value; OR, <>, EXISTS and computed values use no index, but IN does".into(),
+            () => "Add a filter that compares an indexed field with a value of its type. OR, <>, EXISTS and computed values use no index, but IN does, \
+                and so do `(:a is null or field = :a)` and `field like :prefix || '%'`".into(),
         }
     }
 }

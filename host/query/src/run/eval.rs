@@ -2,14 +2,16 @@
 
 use std::borrow::Cow;
 
+use hostd_schema::calendar::first_of_months;
 use hostd_schema::encoding::{fold_case, split_child};
 
 use super::row::Env;
 use super::{Flow, Ran, Run, VALUE_FUEL};
-use crate::program::{Expr, Operator, Output, Set};
-use crate::value::{Kind, Value};
+use crate::program::{Expr, Operator, Output, Period, Set};
+use crate::value::{DAY_NS, Kind, Value};
 
-const DAY_NS: i128 = 86_400_000_000_000;
+/// 1970-01-05.
+const MONDAY_NS: i128 = 4 * DAY_NS;
 
 /// Fuel of beginning a subquery.
 const SUBQUERY_FUEL: usize = 200;
@@ -26,14 +28,34 @@ impl<'q> Run<'q> {
         }
     }
 
+    /// Lends a value where it was written. Moving an integer that was just written in two halves stalls store forwarding.
+    #[inline]
+    pub(super) fn with_value<T>(
+        &self,
+        expr: &Expr,
+        env: &Env<'_, 'q>,
+        visit: impl FnOnce(&Value<'_>) -> Ran<T>,
+    ) -> Ran<T> {
+        match expr {
+            Expr::Constant(value) => visit(value),
+            Expr::Argument(number) => visit(&self.arguments[*number]),
+            _ => match self.eval(expr, env) {
+                Ok(ref value) => visit(value),
+                Err(stop) => Err(stop),
+            },
+        }
+    }
+
     pub(super) fn truth(&self, expr: &Expr, env: &Env<'_, 'q>) -> Ran<Option<bool>> {
         self.spend(VALUE_FUEL)?;
         Ok(match expr {
-            Expr::Compare(comparison, both) => {
-                let (one, other) = (self.eval(&both[0], env)?, self.eval(&both[1], env)?);
-                self.spend(one.bytes().len().min(other.bytes().len()) / 8)?;
-                (!one.is_null() && !other.is_null()).then(|| comparison.holds(one.cmp(&other)))
-            }
+            Expr::Compare(comparison, both) => self.with_value(&both[0], env, |one| {
+                self.with_value(&both[1], env, |other| {
+                    self.spend(one.bytes().len().min(other.bytes().len()) / 8)?;
+                    Ok((!one.is_null() && !other.is_null())
+                        .then(|| comparison.holds(one.cmp(other))))
+                })
+            })?,
             Expr::Not(operand) => self.truth(operand, env)?.map(|it| !it),
             Expr::And(operands) | Expr::Or(operands) => {
                 let deciding = matches!(expr, Expr::Or(_));
@@ -115,6 +137,30 @@ impl<'q> Run<'q> {
                     (Expr::Date(_), Value::Int(time)) => Value::Int(time.div_euclid(DAY_NS)),
                     _ => Value::Null,
                 }
+            }
+            Expr::Absolute(number) => match self.eval(number, env)? {
+                Value::Float(number) => Value::Float(number.abs()),
+                negative @ Value::Int(..0) => {
+                    self.arithmetic(Operator::Subtract, &Value::Int(0), &negative)?
+                }
+                other => other,
+            },
+            Expr::Truncate(period, time) => {
+                self.spend(4 * VALUE_FUEL)?;
+                let Value::Int(time) = self.eval(time, env)? else {
+                    return Ok(Value::Null);
+                };
+                let start = match *period {
+                    Period::Seconds(seconds) => time.checked_sub(MONDAY_NS).and_then(|since| {
+                        time.checked_sub(since.rem_euclid(i128::from(seconds) * 1_000_000_000))
+                    }),
+                    Period::Months(months) => {
+                        first_of_months(time.div_euclid(DAY_NS), months).map(|day| day * DAY_NS)
+                    }
+                };
+                Value::Int(
+                    start.ok_or_else(|| self.fail("has met a time outside of the calendar"))?,
+                )
             }
             Expr::Constant(_) | Expr::Argument(_) | Expr::Column(_) => self.eval(expr, env)?,
             Expr::Compare(..)

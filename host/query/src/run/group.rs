@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
-use hostd_schema::encoding::split_child;
+use hostd_schema::encoding::{integer_of, split_child};
 
 use super::join::Join;
 use super::row::{Env, Tuple};
 use super::{Flow, Ran, Run, VALUE_FUEL, Visit};
 use crate::program::{Aggregate, Function, Grouping, Operator};
-use crate::value::{Value, integer};
+use crate::value::Value;
 
 struct Group<'q> {
     /// Its first rows, which have the values of its keys.
@@ -50,10 +50,13 @@ impl<'q> Run<'q> {
             if !grouping.keys.is_empty() {
                 key.clear();
                 for expr in &grouping.keys {
-                    self.eval(expr, env)?.push_tagged(&mut key);
+                    self.with_value(expr, env, |value| {
+                        value.push_tagged(&mut key);
+                        Ok(())
+                    })?;
                 }
                 self.spend(3 * VALUE_FUEL + key.len())?;
-                number = numbers.get(&key).copied().unwrap_or(groups.len());
+                number = numbers.get(&key[..]).copied().unwrap_or(groups.len());
             }
             if number == groups.len() {
                 let (tuple, row_bytes) = env.keep(join.steps.iter().map(|step| step.slot));
@@ -93,7 +96,7 @@ impl<'q> Run<'q> {
     /// Returns the bytes that the group holds in addition.
     #[inline]
     fn add_row(&self, grouping: &Grouping, group: &mut Group<'q>, env: &Env<'_, 'q>) -> Ran<usize> {
-        let mut held = 0;
+        let (mut held, seen) = (0, &mut group.seen);
         self.spend(VALUE_FUEL * grouping.aggregates.len())?;
         for (number, (aggregate, own)) in grouping
             .aggregates
@@ -101,32 +104,35 @@ impl<'q> Run<'q> {
             .zip(&mut group.aggregates)
             .enumerate()
         {
-            let value = match &aggregate.argument {
-                Some(argument) => self.eval(argument, env)?,
-                None => Value::TRUE,
-            };
-            if value.is_null() {
+            let Some(argument) = &aggregate.argument else {
+                self.add_to(own, &Value::Int(1))?;
                 continue;
-            }
-            if aggregate.is_distinct {
-                self.spend(
-                    (VALUE_FUEL + value.bytes().len())
-                        * (8 + (1 + group.seen.len()).ilog2() as usize),
-                )?;
-                if !group.seen.insert((number, value.borrowed().into_owned())) {
-                    continue;
+            };
+            self.with_value(argument, env, |value| {
+                if value.is_null() {
+                    return Ok(());
                 }
-                held += 64 + value.bytes().len();
-            }
-            match aggregate.function {
-                Function::Count => self.add_to(own, &Value::Int(1))?,
-                Function::Sum => self.add_to(own, &value)?,
-                function if own.is_null() || (value < *own) == (function == Function::Min) => {
-                    held += value.bytes().len().saturating_sub(own.bytes().len());
-                    *own = value.into_owned();
+                if aggregate.is_distinct {
+                    self.spend(
+                        (VALUE_FUEL + value.bytes().len())
+                            * (8 + (1 + seen.len()).ilog2() as usize),
+                    )?;
+                    if !seen.insert((number, value.borrowed().into_owned())) {
+                        return Ok(());
+                    }
+                    held += 64 + value.bytes().len();
                 }
-                _ => {}
-            }
+                match aggregate.function {
+                    Function::Count => self.add_to(own, &Value::Int(1))?,
+                    Function::Sum => self.add_to(own, value)?,
+                    function if own.is_null() || (*value < *own) == (function == Function::Min) => {
+                        held += value.bytes().len().saturating_sub(own.bytes().len());
+                        *own = value.borrowed().into_owned();
+                    }
+                    _ => {}
+                }
+                Ok(())
+            })?;
         }
         if held > 0 {
             self.hold(held)?;
@@ -136,13 +142,21 @@ impl<'q> Run<'q> {
 
     #[inline]
     fn add_to(&self, sum: &mut Value<'static>, value: &Value<'_>) -> Ran<()> {
-        match (&mut *sum, value) {
-            (Value::Int(sum), Value::Int(value)) if let Some(next) = sum.checked_add(*value) => {
-                *sum = next;
-            }
-            (Value::Null, _) => *sum = value.borrowed().into_owned(),
-            _ => *sum = self.arithmetic(Operator::Add, sum, value)?,
+        if let (Value::Int(sum), Value::Int(value)) = (&mut *sum, value)
+            && let Some(next) = sum.checked_add(*value)
+        {
+            *sum = next;
+            return Ok(());
         }
+        self.add_other(sum, value)
+    }
+
+    #[inline(never)]
+    fn add_other(&self, sum: &mut Value<'static>, value: &Value<'_>) -> Ran<()> {
+        *sum = match sum {
+            Value::Null => value.borrowed().into_owned(),
+            _ => self.arithmetic(Operator::Add, sum, value)?,
+        };
         Ok(())
     }
 
@@ -158,7 +172,9 @@ impl<'q> Run<'q> {
         for (number, own) in numbers.iter().zip(&mut group.aggregates) {
             let mut children =
                 std::iter::successors(split_child(total), |(_, rest)| split_child(rest));
-            let amount = children.nth(*number).and_then(|(bytes, _)| integer(bytes));
+            let amount = children
+                .nth(*number)
+                .and_then(|(bytes, _)| integer_of(bytes));
             self.add_to(
                 own,
                 &Value::Int(

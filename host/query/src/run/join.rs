@@ -1,13 +1,14 @@
 //! The nested loops of a plan: it makes the keys of each step, and reads their rows.
 
 use std::cell::{Cell, OnceCell};
+use std::mem::take;
 
 use hostd_schema::TOTALS_TAG;
 use hostd_schema::encoding::key;
-use hostd_store::{Key as StoredKey, SmallBytes, Span, Step as Found};
+use hostd_store::{Key as StoredKey, Scan, SmallBytes, Span};
 
 use super::row::{Env, Row};
-use super::{Flow, KEY_FUEL, REMOVED_FUEL, Ran, Run, SEEK_FUEL, STEP_FUEL, Visit};
+use super::{Flow, KEY_FUEL, REMOVED_FUEL, Ran, Run, SEEK_FUEL, STEP_FUEL, State, Visit};
 use crate::plan::{Bound, Key, Plan, Step};
 use crate::program::Select;
 use crate::table::{Order, Part};
@@ -221,6 +222,7 @@ impl<'q> Reader<'_, 'q> {
 
     fn range(&self, prefix: &[u8], visit: VisitRow<'_, 'q>) -> Ran<Flow> {
         let (run, access) = (self.join.run, &self.step.access);
+        let keys_only = self.order.index.is_none() && access.is_covering;
         if self
             .depth
             .map_or(access.is_unique, |depth| depth == access.keys.len())
@@ -229,10 +231,17 @@ impl<'q> Reader<'_, 'q> {
                 .on_read
                 .inspect(|note| note(prefix..&[prefix, &[0]].concat()));
             run.rows_read.set(run.rows_read.get() + 1);
-            let value = run.state.layers.get_with(run.state.writes, prefix)?;
+            let State { layers, writes, .. } = run.state;
+            let value = if keys_only {
+                layers
+                    .value_bytes_with(writes, prefix)?
+                    .map(|_| SmallBytes::default())
+            } else {
+                layers.get_with(writes, prefix)?
+            };
             run.spend(KEY_FUEL + prefix.len() + value.as_ref().map_or(0, |it| it.len()))?;
             return value.map_or(Ok(Flow::Next), |value| {
-                visit(&self.row(prefix.into(), value, true))
+                visit(&self.row(prefix.into(), value, !keys_only))
             });
         }
         let Some([mut start, mut end]) = self.bounds(prefix)? else {
@@ -241,59 +250,75 @@ impl<'q> Reader<'_, 'q> {
         run.state.on_read.inspect(|note| note(&start..&end));
         let skip = &self.join.skip;
         if skip.get() >= SKIPPED_MIN && self.join.steps.len() == 1 && self.step.filters.is_empty() {
-            let mut last = None;
-            self.scan([&start, &end], true, |key, _| {
-                skip.set(skip.get() - 1);
-                last = (skip.get() == 0).then_some(key);
-                Ok(if last.is_some() {
-                    Flow::Stop
-                } else {
-                    Flow::Next
-                })
-            })?;
-            match last {
+            match self.skip([&start, &end])? {
                 None => return Ok(Flow::Next),
                 Some(key) if self.is_reversed => end = key.to_vec(),
                 Some(key) => start = [&key[..], &[0]].concat(),
             }
         }
-        let used = &run.program.slots[self.step.slot].used;
-        let keys_only = self.order.index.is_none()
-            && used.iter().all(|field| self.order.covers[*field].is_some());
-        self.scan([&start, &end], keys_only, |key, value| {
-            visit(&self.row(key, value, !keys_only))
-        })
+        let mut scan = self.scan([&start, &end], keys_only)?;
+        loop {
+            let is_batch_new = scan.ahead().is_empty();
+            if !self.advance(&mut scan, keys_only)? {
+                return Ok(Flow::Next);
+            }
+            if is_batch_new
+                && !scan.ahead().is_empty()
+                && let Some(fetcher) = run.fetchers[self.step.slot].get()
+                && let fetcher = &mut fetcher.borrow_mut()
+                && fetcher.take_look_up()
+                && self.order.index.is_some()
+            {
+                fetcher.prefetch(scan.ahead().iter().map(|(_, entry)| &entry.value));
+            }
+            let (key, row) = scan.current();
+            match visit(&self.row(take(key), take(&mut row.value), !keys_only))? {
+                Flow::Next => {}
+                flow => return Ok(flow),
+            }
+        }
     }
 
-    #[inline]
-    fn scan(
-        &self,
-        [start, end]: [&[u8]; 2],
-        keys_only: bool,
-        mut visit: impl FnMut(StoredKey, SmallBytes) -> Ran<Flow>,
-    ) -> Ran<Flow> {
+    /// Takes the keys of a range off the offset. Returns the last one, if the offset ends there.
+    fn skip(&self, range: [&[u8]; 2]) -> Ran<Option<StoredKey>> {
+        let (skip, mut scan) = (&self.join.skip, self.scan(range, true)?);
+        while self.advance(&mut scan, true)? {
+            skip.set(skip.get() - 1);
+            if skip.get() == 0 {
+                return Ok(Some(take(&mut scan.current().0)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn scan(&self, [start, end]: [&[u8]; 2], keys_only: bool) -> Ran<Scan<'q>> {
         let run = self.join.run;
         run.spend(SEEK_FUEL + start.len() + end.len())?;
         let span = Span {
             reverse: self.is_reversed,
             keys_only,
+            skips_front: true,
             ..Span::new(start, end)
         };
-        let mut scan = run.state.layers.scan(run.state.writes, span)?;
-        while let Some(found) = scan.step() {
-            let Found::Row(key, row) = found? else {
+        Ok(run.state.layers.scan(run.state.writes, span)?)
+    }
+
+    /// Goes to the next row, if there is one.
+    #[inline]
+    fn advance(&self, scan: &mut Scan<'_>, keys_only: bool) -> Ran<bool> {
+        let run = self.join.run;
+        while let Some(is_row) = scan.advance() {
+            if !is_row? {
                 run.spend(REMOVED_FUEL)?;
                 continue;
-            };
+            }
             // Rows in memory have their values at hand even where only keys are asked for.
+            let (key, row) = scan.current();
             run.spend(STEP_FUEL + key.len() + if keys_only { 0 } else { row.value.len() })?;
             run.rows_read.set(run.rows_read.get() + 1);
-            match visit(key, row.value)? {
-                Flow::Next => {}
-                flow => return Ok(flow),
-            }
+            return Ok(true);
         }
-        Ok(Flow::Next)
+        Ok(false)
     }
 
     /// The first key of the range, and the first behind it. `None` if it is empty.

@@ -1,20 +1,22 @@
-//! Runs a query: `join` reads rows, `group` and `sort` collect them, `eval` computes values, and `output` encodes the result.
+//! Runs a query: `join` and `fetch` read rows, `group` and `sort` collect them, `eval` computes values, and `output` encodes the result.
 //!
 //! Its fuel follows from the rows alone, never from where a node has them.
 
 mod eval;
+mod fetch;
 mod group;
 mod join;
 mod output;
 mod row;
 mod sort;
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
 
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_store::{Fault, Layers, Writes};
 
+use self::fetch::Fetcher;
 use self::join::{Join, Window};
 use self::row::{Env, find_field};
 use self::sort::Sorter;
@@ -108,6 +110,8 @@ struct Run<'q> {
     spaces: Vec<[u8; 5]>,
     /// By select: the sorted values of a subquery that is the same for all rows.
     known: Vec<OnceCell<Vec<Value<'static>>>>,
+    /// By slot, once it has needed the row of an index entry.
+    fetchers: Vec<OnceCell<RefCell<Fetcher<'q>>>>,
     fuel: Cell<u64>,
     rows_read: Cell<u64>,
     held_bytes: Cell<usize>,
@@ -134,6 +138,7 @@ impl Query {
                 .map(|slot| (state.space_of)(&slot.table.orders[0].prefix))
                 .collect(),
             known: vec![OnceCell::new(); program.selects.len()],
+            fetchers: program.slots.iter().map(|_| OnceCell::new()).collect(),
             fuel: usage.fuel.into(),
             rows_read: usage.rows_read.into(),
             held_bytes: 0.into(),

@@ -1,10 +1,11 @@
 //! The current rows of a run. A field comes from the index entry if that has it, so a row is read only when another field is needed.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::{Cell, OnceCell, RefMut};
 
 use hostd_schema::encoding::{key, split_child};
 use hostd_store::{Key, SmallBytes};
 
+use super::fetch::Fetcher;
 use super::{KEY_FUEL, Ran, Run, Stop, VALUE_FUEL};
 use crate::program::Column;
 use crate::table::{Cover, Order};
@@ -126,7 +127,7 @@ fn part(mut parts: &[u8], number: usize) -> Option<&[u8]> {
     parts.get(..key::part_bytes(parts)?)
 }
 
-impl Run<'_> {
+impl<'q> Run<'q> {
     #[inline]
     pub(super) fn column<'a>(&'a self, column: Column, env: &'a Env<'a, '_>) -> Ran<Value<'a>> {
         let Some(row) = env.row(column.slot) else {
@@ -157,6 +158,21 @@ impl Run<'_> {
         field.decode(stored).ok_or_else(|| self.malformed(column))
     }
 
+    #[inline]
+    pub(super) fn fetcher(&self, slot: usize) -> RefMut<'_, Fetcher<'q>> {
+        let new = || {
+            Fetcher::new(
+                self.state,
+                [
+                    &self.spaces[slot],
+                    &self.program.slots[slot].table.orders[0].prefix,
+                ],
+            )
+            .into()
+        };
+        self.fetchers[slot].get_or_init(new).borrow_mut()
+    }
+
     /// Reads the row of an index entry.
     #[inline(never)]
     fn fetch<'r>(&self, slot: usize, row: &'r Row<'_>) -> Ran<&'r SmallBytes> {
@@ -166,16 +182,15 @@ impl Run<'_> {
         } else {
             &row.key[row.parts_at..]
         };
-        let key = [&self.spaces[slot][..], &table.orders[0].prefix, primary_key].concat();
-        let record = self.state.layers.get_with(self.state.writes, &key)?;
-        let record = record.ok_or_else(|| {
+        self.fetcher(slot).fetch(primary_key, &row.record)?;
+        let record = row.record.get().ok_or_else(|| {
             self.fail(format_args!(
                 "has met an index entry of the table '{}' without its row",
                 table.name
             ))
         })?;
         self.spend(KEY_FUEL + record.len())?;
-        Ok(row.record.get_or_init(|| record))
+        Ok(record)
     }
 
     #[cold]

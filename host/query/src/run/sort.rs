@@ -10,6 +10,8 @@ use super::{Flow, Ran, VALUE_FUEL};
 use crate::program::Term;
 use crate::value::Value;
 
+const PREFETCHED_MAX: usize = 64;
+
 pub(super) struct Sorter<'j, 'q> {
     join: &'j Join<'j, 'q>,
     count_max: u64,
@@ -75,7 +77,11 @@ impl<'j, 'q> Sorter<'j, 'q> {
     fn is_after(&self, env: &Env<'_, 'q>, position: &[Value<'_>]) -> Ran<Option<usize>> {
         for (number, (term, other)) in self.join.select.order.iter().zip(position).enumerate() {
             self.join.run.spend(VALUE_FUEL + other.bytes().len() / 8)?;
-            match term.compare(&self.join.run.eval(&term.expr, env)?, other) {
+            match self
+                .join
+                .run
+                .with_value(&term.expr, env, |own| Ok(term.compare(own, other)))?
+            {
                 Ordering::Equal => {}
                 ordering => return Ok(ordering.is_gt().then_some(number)),
             }
@@ -151,6 +157,26 @@ impl<'j, 'q> Sorter<'j, 'q> {
     ) -> Ran<()> {
         let (mut all, mut flow) = (self.kept.into_vec(), Flow::Next);
         all.sort_unstable();
+        let shown = all
+            .get(offset as usize..)
+            .filter(|it| it.len() > 1)
+            .unwrap_or_default();
+        for (number, step) in self.join.steps.iter().enumerate() {
+            if !shown.is_empty()
+                && step.access.order > 0
+                && !step.access.is_covering
+                && step.access.totals.is_none()
+            {
+                let rows = shown
+                    .iter()
+                    .take(PREFETCHED_MAX)
+                    .filter_map(|it| it.tuple.get(number)?.1.as_ref());
+                self.join.run.fetcher(step.slot).prefetch(
+                    rows.filter(|row| row.record.get().is_none())
+                        .map(|row| &row.value),
+                );
+            }
+        }
         for (number, kept) in (0..).zip(all) {
             self.join.run.release(kept.bytes);
             if number >= offset && flow != Flow::Stop {

@@ -183,6 +183,9 @@ impl Parser {
     fn list<T>(&mut self, item: fn(&mut Self) -> Parsed<T>) -> Parsed<Vec<T>> {
         let mut items = vec![item(self)?];
         while self.take_symbol(",") {
+            if self.is_word(0, "from") {
+                return self.tokens[self.next - 1].1.fail("remove this comma");
+            }
             items.push(item(self)?);
         }
         Ok(items)
@@ -250,6 +253,9 @@ impl Parser {
             select.order_by = self.list(Self::term)?;
         }
         select.limit = self.after("limit")?;
+        if select.limit.is_some() && self.is_symbol(0, ",") {
+            return self.here().fail("write `LIMIT count OFFSET skipped`");
+        }
         select.offset = self.after("offset")?;
         if select.limit.is_none() {
             select.limit = self.after("limit")?;
@@ -401,7 +407,7 @@ impl Parser {
             if !self.take_word("null") {
                 return self
                     .here()
-                    .fail("IS supports only NULL and NOT NULL; compare other values with `=`");
+                    .fail("IS supports only NULL and NOT NULL; use `=` or `<>`, which are never true for NULL, and add `or … is null` if you need those rows");
             }
             Form::IsNull(left.into())
         } else if self.take_word("between") {
@@ -599,7 +605,12 @@ impl Parser {
             self.list(Self::expression)?
         };
         // Such as `extract(month from …)`, which has words between its arguments.
-        if ["extract", "substring", "trim", "position", "overlay"]
+        if name.text.eq_ignore_ascii_case("extract") {
+            return name.at.fail(
+                "`extract` is not supported; to group by a period, write `date_trunc('month', …)`",
+            );
+        }
+        if ["substring", "trim", "position", "overlay"]
             .iter()
             .any(|it| name.text.eq_ignore_ascii_case(it))
         {

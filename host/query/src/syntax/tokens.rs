@@ -82,7 +82,7 @@ fn token(text: &str) -> Result<(Option<Token>, usize), String> {
         [b'"', ..] => quoted(text, '"').map(|(it, bytes)| (Token::Quoted(it), bytes))?,
         [b':', b':', ..] => {
             return Err(
-                "casts with `::` are not supported; a literal takes the type of the other side"
+                "casts with `::` are not supported; a literal takes the type of the other side, and `date(…)` gives a timestamp's day"
                     .into(),
             );
         }
@@ -90,7 +90,9 @@ fn token(text: &str) -> Result<(Option<Token>, usize), String> {
             let bytes = 1 + word_bytes(&text[1..]);
             (Token::Argument(text[1..bytes].into()), bytes)
         }
-        [b'$' | b'?', ..] => return Err("arguments have names; write `:name`".into()),
+        [b'$' | b'?', ..] | [b'@', b'a'..=b'z' | b'A'..=b'Z', ..] => {
+            return Err("arguments have names; write `:name`".into());
+        }
         [b'-', b'>', ..] => {
             return Err("`->` and `->>` are not supported; select the whole field".into());
         }

@@ -44,6 +44,90 @@ fn records_and_lists_are_nested_in_each_way() {
 }
 
 #[test]
+fn a_record_of_named_columns_is_absent_if_their_left_join_finds_no_row() {
+    let sql = r#"select e.bio as "editor.bio", e.id as "editor.id", e.bio as "both.bio", p.id as "both.id"
+        from posts p left join users e on e.id = p.editor where p.author = 1 order by p.id"#;
+    let part = json!({"option": ty("bio: text?; id: u32")});
+    let row = json!({"record": [{"name": "editor", "type": part}, {"name": "both", "type": part}]});
+    let found = run(sql, &row.to_string());
+    let part = |id| json!({"bio": null, "id": id});
+    assert_eq!(
+        found,
+        Ok(json!([{"editor": part(0), "both": part(1)}, {"editor": null, "both": part(2)}]))
+    );
+}
+
+/// The generated tables are too small for a scan of the table beside that of an index, and for an offset that passes whole batches.
+#[test]
+fn long_ranges_have_their_own_rows_however_those_lie_in_the_table() {
+    const ROWS: u32 = 3000;
+    let orders: [fn(u32) -> u32; 5] = [
+        |id| id,
+        |id| ROWS - id,
+        |id| id ^ 1,
+        |id| id * 7 % 1000,
+        |id| id % 2 * ROWS + id,
+    ];
+    for author_of in orders {
+        let posts: Vec<_> = (0..ROWS).map(|id| post(id, author_of(id))).collect();
+        let mut data = Data::new(&stored(&blog(), &json!({"posts": posts})));
+        let gone = stored(&blog(), &json!({"posts": posts[500..503]}));
+        data.writes = gone.keys().map(|key| (key[..].into(), None)).collect();
+        let mut ids: Vec<_> = (0..500).chain(503..ROWS).collect();
+        ids.sort_by_key(|id| author_of(*id));
+        for (direction, offset) in [("asc", 0), ("desc", 0), ("asc", 1234), ("desc", 2990)] {
+            let sql = format!(
+                "select title from posts where author >= 0 order by author {direction} offset {offset}"
+            );
+            let declared = declare(&blog(), json!({"sql": sql, "row": "text"})).unwrap();
+            let titles: Vec<_> = ids[offset..]
+                .iter()
+                .map(|id| format!("Post {id}"))
+                .collect();
+            let [live, plain] = [true, false].map(|is_live| {
+                data.is_live = is_live;
+                data.run(&declared, &json!({})).unwrap()
+            });
+            assert!(
+                live.json == json!(titles) && plain.json == live.json,
+                "{sql}"
+            );
+            assert_eq!(
+                (plain.fuel, plain.rows_read),
+                (live.fuel, live.rows_read),
+                "{sql}"
+            );
+            ids.reverse();
+        }
+    }
+}
+
+#[test]
+fn a_timestamp_is_truncated_in_utc_also_before_1970() {
+    for (period, start) in [
+        ("second", "12-31T23:58:59"),
+        ("minute", "12-31T23:58:00"),
+        ("HOUR", "12-31T23:00:00"),
+        ("day", "12-31T00:00:00"),
+        ("week", "12-29T00:00:00"),
+        ("month", "12-01T00:00:00"),
+        ("quarter", "10-01T00:00:00"),
+        ("year", "01-01T00:00:00"),
+    ] {
+        let sql = format!("select date_trunc('{period}', '1970-01-01T00:58:59.5+01:00')");
+        assert_eq!(
+            run(&sql, "timestamp"),
+            Ok(json!([format!("1969-{start}Z")]))
+        );
+    }
+    let months = "select date(date_trunc('month', at)) as month, count(*) as posts from posts where author = 1 group by 1";
+    assert_eq!(
+        run(months, "month: date; posts: u32"),
+        Ok(json!([{"month": "1969-12-01", "posts": 2}]))
+    );
+}
+
+#[test]
 fn case_is_ignored_in_all_letters() {
     assert_eq!(
         run("select id from users where name like 'éMI_e%'", "u32"),

@@ -47,7 +47,7 @@ const FIELDS: [(&str, &str, &str, &[&str]); 13] = [
         "y",
         "date",
         "date",
-        &["1965-03-14", "2026-01-31", "2026-02-01"],
+        &["1965-03-14", "1969-12-31", "2026-01-31", "2026-02-01"],
     ),
     ("l", "text[]", "text[]", &["a", "A", "b", "c"]),
 ];
@@ -439,7 +439,18 @@ impl Generator {
     fn item(&mut self, scope: &Scope) -> (String, String) {
         let (alias, table) = self.pick(scope);
         let (name, ty, ..) = FIELDS[self.field(table)];
-        match self.below(12) {
+        match self.below(14) {
+            5 => {
+                let period = self.pick(&["day", "week", "month", "quarter", "year"]);
+                (
+                    format!("date_trunc('{period}', {alias}.y)«¦::date»"),
+                    "date?".into(),
+                )
+            }
+            6 => (
+                format!("abs(nullif({alias}.a, 1) - {alias}.d)"),
+                "money?".into(),
+            ),
             0 => (format!("({})", self.condition(scope, 1)), "bool?".into()),
             1 => {
                 let (rest, inner) = self.correlated(scope, 1);
@@ -618,8 +629,10 @@ impl Generator {
             limit: self
                 .pick(&[
                     "",
+                    "",
                     " limit 1",
                     " limit 3",
+                    " limit 20",
                     " limit 5 offset 2",
                     " offset 1",
                     " limit 4 offset 70",

@@ -89,7 +89,7 @@ fn answers_are_those_of_postgresql() {
             .iter()
             .map(|(key, value)| (key[..].into(), Some(value[..].into())))
             .collect();
-        written.reads_rows = seed % 2 == 0;
+        (written.reads_rows, written.is_live) = (seed % 2 == 0, false);
         for _ in 0..QUERIES {
             let query = generator.query();
             script += &format!(

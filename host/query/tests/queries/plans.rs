@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::answers::post;
 use crate::support::{Data, blog, declare, record, stored};
 
-const QUERIES: [&str; 20] = [
+const QUERIES: [&str; 22] = [
     "select p.id from posts p join users u on u.id = p.author where p.author in (select author from follows where follower = :n) order by p.id desc limit 20",
     "select p.id from follows f join posts p on p.author = f.author where f.follower = :n order by p.id desc limit 20",
     "select p.id from posts p join users u on u.id = p.author where lower(u.name) = lower('U7') and :n > 0 order by p.id desc limit 20",
@@ -28,12 +28,14 @@ const QUERIES: [&str; 20] = [
     "select min(id) from posts where author in (:n, 7, 9)",
     "select id from users where lower(name) like lower('U1' || '%') limit :n",
     "select p.id from posts p join users u on u.id = p.author where u.name like 'u17%' and p.at < '2026-01-01T00:00:00Z' order by p.at limit :n",
+    "select min(team) from users where :n > 0",
+    "select id from posts where author > 0 and at > '2026-01-01T00:00:00Z' and :n > 0",
 ];
 
 #[test]
 fn plans_and_fuel_never_change() {
     let users: Vec<_> = (0..50)
-        .map(|id| json!({"id": id, "name": format!("u{id}")}))
+        .map(|id| json!({"id": id, "name": format!("u{id}"), "team": (id > 40).then_some(id)}))
         .collect();
     let posts: Vec<_> = (0..2000).map(|id| post(id, id * 7 % 50)).collect();
     let follows: Vec<_> = (0..25)

@@ -1,8 +1,9 @@
 //! Each mistake is refused at its place, with what to do.
 
+use hostd_query::Queries;
 use serde_json::{Value, json};
 
-use crate::support::{blog, declare, record, ty};
+use crate::support::{blog, declare, record, schema, ty};
 
 /// `‹…›` marks the expected place.
 #[track_caller]
@@ -176,6 +177,76 @@ fn other_sql_is_refused_by_its_name() {
 }
 
 #[test]
+fn habits_from_other_databases_get_the_form_that_works() {
+    for (sql, advice) in [
+        (
+            "select id from posts order by ‹'price'› limit 9",
+            "names no field",
+        ),
+        (
+            "select id from posts where state = ‹\"draft\"›",
+            "write 'draft'",
+        ),
+        (
+            "select count(*) as n from posts group by author having ‹n› > 1",
+            "repeat the expression",
+        ),
+        ("select id from posts where id = ‹@›id", "`:name`"),
+        (
+            "select id from posts where ‹at > date(at)›",
+            "use two timestamps",
+        ),
+        (
+            "select id from posts where title = 'P-' || ‹id›",
+            "in the command",
+        ),
+        (
+            "select id from posts where id = ‹'abc'›",
+            "must be an integer",
+        ),
+        ("select id from posts limit 10‹,› 20", "OFFSET"),
+        ("select id‹,› from posts", "remove this comma"),
+        ("select ‹array_agg(id)› from posts", "array(select …)"),
+        ("select ‹ifnull(editor, 0)› from posts", "coalesce"),
+        (
+            "select id from posts where editor is ‹distinct› from 3",
+            "never true for NULL",
+        ),
+        (
+            "select date_trunc(‹'months'›, at) from posts",
+            "'month', 'quarter'",
+        ),
+        (
+            "select date_trunc('month', ‹title›) from posts",
+            "a timestamp or a date",
+        ),
+        ("select abs(‹title›) from posts", "a number"),
+    ] {
+        refused(sql, json!({"row": "u32"}), advice);
+    }
+    let sorted = json!({"row": "u32", "arguments": record("sort: text")});
+    refused(
+        "select id from posts order by ‹:sort› limit 9",
+        sorted,
+        "case when",
+    );
+}
+
+#[test]
+fn each_wrong_query_is_reported() {
+    let query = |name, sql| json!({"name": name, "sql": sql, "row": "u32", "arguments": record(""), "returns": "rows"});
+    let queries = [
+        query("a", "select x"),
+        query("b", "select 1"),
+        query("c", "select y"),
+    ];
+    let exported = json!({"planner": 1, "queries": queries}).to_string();
+    let first = Queries::new(&exported, &schema(&blog())).unwrap_err();
+    let further: Vec<_> = first.further.iter().map(|it| &*it.query).collect();
+    assert_eq!((&*first.query, further), ("a", vec!["c"]));
+}
+
+#[test]
 fn a_scan_is_refused_with_the_index_that_avoids_it() {
     for (sql, arguments, advice) in [
         (
@@ -237,6 +308,26 @@ fn a_scan_is_refused_with_the_index_that_avoids_it() {
             "select coalesce(max(editor), 0) from ‹posts›",
             "",
             "Add an index on (editor).",
+        ),
+        (
+            "select id from ‹users› where team is not null and bio = 'x'",
+            "",
+            "Add an index on (bio, team).",
+        ),
+        (
+            "select id from ‹users› where team is not null and team <> 7",
+            "",
+            "Add a filter that compares",
+        ),
+        (
+            "select id from ‹users› order by team nulls last limit 9",
+            "",
+            "absent values first",
+        ),
+        (
+            "select id from users where id in (select author from ‹posts›)",
+            "",
+            "EXISTS in place of IN",
         ),
         (
             "select count(*) from ‹users›",

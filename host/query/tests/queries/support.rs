@@ -34,8 +34,8 @@ pub(crate) fn ty(text: &str) -> Value {
 pub(crate) fn blog() -> Value {
     let index = |name: &str, fields: &[&str]| json!({"name": name, "fields": fields});
     json!({"tables": [
-        {"name": "users", "row": record("id: u32; name: text; bio: text?; secret token: text?"), "key": ["id"],
-         "indexes": [{"name": "by_name", "fields": ["name"], "unique": true, "ignore_case": ["name"]}]},
+        {"name": "users", "row": record("id: u32; name: text; bio: text?; secret token: text?; team: u32?"), "key": ["id"],
+         "indexes": [{"name": "by_name", "fields": ["name"], "unique": true, "ignore_case": ["name"]}, index("by_team", &["team"])]},
         {"name": "posts", "key": ["id"], "references": [{"fields": ["author"], "table": "users"}],
          "row": record("id: u32; author: u32; editor: u32?; title: text; tags: text[]; price: money; state: State; score: f64; at: timestamp"),
          "indexes": [{"name": "by_author", "fields": ["author", "id"], "totals": {"depth": 1, "sums": ["price"]}}, index("by_tag", &["tags"]),
@@ -52,7 +52,7 @@ pub(crate) struct Declared {
     result: Type,
 }
 
-fn schema(document: &Value) -> Schema {
+pub(crate) fn schema(document: &Value) -> Schema {
     let description = PluginDescription {
         name: "test".into(),
         version: "1".into(),
@@ -144,6 +144,8 @@ pub(crate) struct Data {
     layers: Layers,
     pub(crate) writes: Writes,
     pub(crate) reads_rows: bool,
+    /// Whether a run has a read set.
+    pub(crate) is_live: bool,
     pub(crate) fuel: u64,
     pub(crate) memory_bytes_max: usize,
     /// What the node's budget of reads has left.
@@ -169,6 +171,7 @@ impl Data {
             layers,
             writes: Writes::new(),
             reads_rows: false,
+            is_live: true,
             fuel: 1 << 32,
             memory_bytes_max: 1 << 28,
             spare_bytes: usize::MAX.into(),
@@ -180,7 +183,7 @@ impl Data {
         let arguments = schema
             .encode_json(&declared.arguments, arguments, Dates::default())
             .unwrap();
-        self.layers.reads = Some(Box::default());
+        self.layers.reads = self.is_live.then(Box::default);
         let state = State {
             layers: &self.layers,
             writes: &self.writes,
@@ -212,7 +215,13 @@ impl Data {
             json: schema.value_json(result, &bytes, Dates::default()).unwrap(),
             rows_read: usage.rows_read,
             fuel: self.fuel - usage.fuel,
-            reads: self.layers.reads.take().unwrap().into_inner().finish(),
+            reads: self
+                .layers
+                .reads
+                .take()
+                .unwrap_or_default()
+                .into_inner()
+                .finish(),
         })
     }
 }

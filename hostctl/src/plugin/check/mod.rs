@@ -1,7 +1,6 @@
 //! `hostctl plugin check`: finds everything that is wrong with a plugin file. A node reports only the first problem.
 
 mod advice;
-mod place;
 mod report;
 
 use std::path::PathBuf;
@@ -9,7 +8,6 @@ use std::path::PathBuf;
 use crate::args::Global;
 use crate::exit::Exit;
 
-pub(super) use place::from_here;
 pub(super) use report::Report;
 
 #[derive(Debug, clap::Args)]

@@ -89,7 +89,8 @@ impl Report {
     pub(crate) fn in_sources(mut self, directory: &Path) -> Self {
         for Problem { message, query, .. } in &mut self.problems {
             if let Some(query) = query.as_ref().filter(|_| directory.is_dir())
-                && let Some(place) = super::place::in_sources(query, directory)
+                && let Some(place) =
+                    hostd_plugin_build::place_of_sql(&query.sql, query.place.start, directory)
             {
                 *message = format!("{place}: in `{}`, {}", query.query, query.message);
             }
@@ -126,7 +127,15 @@ impl Report {
         let (mistyped, others): (Vec<_>, Vec<_>) = problems
             .into_iter()
             .partition(|problem| matches!(problem, PluginError::WrongTypes(_)));
-        self.problems.extend(others.into_iter().map(Problem::from));
+        for mut problem in others {
+            let further = match &mut problem {
+                PluginError::Query(first) => std::mem::take(&mut first.further),
+                _ => Vec::new(),
+            };
+            let further = further.into_iter().map(|it| PluginError::Query(it.into()));
+            self.problems
+                .extend([problem].into_iter().chain(further).map(Problem::from));
+        }
         if mistyped.is_empty() {
             return;
         }

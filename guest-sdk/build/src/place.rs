@@ -5,22 +5,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hostd_plugin_build::{Inputs, Language, Options};
-use hostd_query::QueryProblem;
+use crate::{Inputs, Language, Options};
 
-/// `PATH:LINE`, if a source has the text.
-pub(super) fn in_sources(problem: &QueryProblem, directory: &Path) -> Option<String> {
+/// `PATH:LINE` of a position in a query's SQL, if a source of the plugin in this directory has the text there.
+pub fn place_of_sql(sql: &str, position: usize, directory: &Path) -> Option<String> {
     let mut inputs = Inputs::default();
     Language::of(directory)
         .ok()?
         .add_inputs(directory, &Options::default(), &mut inputs)
         .ok()?;
     let places = inputs.files.iter().filter_map(|file| {
-        let (bytes, line) = best_match(
-            &problem.sql,
-            problem.place.start,
-            &fs::read_to_string(file).ok()?,
-        )?;
+        let (bytes, line) = best_match(sql, position, &fs::read_to_string(file).ok()?)?;
         Some((bytes, format!("{}:{line}", from_here(file).display())))
     });
     places
@@ -29,7 +24,7 @@ pub(super) fn in_sources(problem: &QueryProblem, directory: &Path) -> Option<Str
 }
 
 /// A path relative to the current directory, if it is below it.
-pub(in crate::plugin) fn from_here(path: &Path) -> PathBuf {
+pub fn from_here(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     here.as_deref()
         .and_then(|here| path.strip_prefix(here).ok())
