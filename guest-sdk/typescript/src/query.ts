@@ -55,29 +55,38 @@ export class DeclaredQuery<Args = never, Result = unknown> {
     this.result = (returns === "one" ? row : returns === "page" ? t.page(row) : t.list(row)).shape;
     this.sql = sql;
     this.scans = scans.map(({ layout }) => layout.name);
+    unlisted.add(this);
   }
+}
 
-  /** @internal */
-  list(name: string): void {
-    if (this.id !== undefined) throw new TypeError(`the query '${name}' is listed twice in \`queries\``);
-    this.id = hash(utf8(name)) | 0;
-    planOf(this.result);
+const unlisted = new Set<DeclaredQuery>();
+
+/** Gives the plugin's queries their ids. The bundler has dropped those that nothing uses, so any other one is forgotten. */
+export function listQueries(queries: Record<string, DeclaredQuery>): void {
+  for (const [name, declared] of Object.entries(queries)) {
+    if (!unlisted.delete(declared)) throw new TypeError(`'${name}' is listed twice in \`queries\`, or is no query`);
+    declared.id = hash(utf8(name)) | 0;
+    planOf(declared.result);
   }
+  for (const { sql } of unlisted) throw new TypeError(`add this query to \`queries\` of the plugin: ${sql.trim()}`);
 }
 
 type NoArgs = Record<never, never>;
 
 /** Declares a query that returns all of its rows. List it in the plugin's `queries`. */
+// @__NO_SIDE_EFFECTS__
 export function query<Row, A extends Fields = NoArgs>(options: QueryOptions<A, Row>): DeclaredQuery<Values<A>, Row[]> {
   return new DeclaredQuery("rows", options);
 }
 
 /** Declares a query that returns one row, or `undefined`. If it finds several, the command fails. */
+// @__NO_SIDE_EFFECTS__
 export function rowQuery<Row, A extends Fields = NoArgs>(options: QueryOptions<A, Row>): DeclaredQuery<Values<A>, Row | undefined> {
   return new DeclaredQuery("one", options);
 }
 
 /** Declares a query that returns a page. Its `LIMIT` is the size of that, and its argument `after` the cursor. */
+// @__NO_SIDE_EFFECTS__
 export function pagedQuery<Row, A extends Fields & { after: Type<string | undefined> }>(
   options: QueryOptions<A, Row> & { args: A },
 ): DeclaredQuery<Values<A>, Page<Row>> {
@@ -119,7 +128,7 @@ for (const trap of ["set", "has", "ownKeys", "getOwnPropertyDescriptor", "define
 const results = new WeakMap<object, Undecoded>();
 
 export function runQuery({ id, args, result, returns }: DeclaredQuery, values: unknown = {}): unknown {
-  if (id === undefined) throw new TypeError("add this query to `queries` of the plugin, and run it in a command");
+  if (id === undefined) throw new TypeError("declare a query outside of all functions, and run it in a command");
   let encoded: Uint8Array;
   try {
     encoded = encodeValue(args, values);

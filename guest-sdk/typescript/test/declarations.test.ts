@@ -3,8 +3,9 @@ import { NOW, words } from "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { type Fields, type Query, type ReadTable, duration, plugin, read, t, table, write } from "../src";
+import { type Fields, type Query, type ReadTable, duration, plugin, query, read, t, table, write } from "../src";
 import { Arguments } from "../src/arguments";
+import { listQueries } from "../src/query";
 import { describe } from "../src/runtime/describe";
 import { parseTime } from "../src/time";
 
@@ -122,4 +123,10 @@ test("an ordered enum compares its values in their declared order", () => {
   const Size = t.enum("Size", ["small", "large"], { ordered: true });
   assert.deepEqual([Size.compare("small", "large"), Size.compare("large", "large"), Size.compare("large", "small")], [-1, 0, 1]);
   assert.throws(() => Size.compare("small", "tiny" as "small"), /two of small, large/);
+});
+
+test("a query that the plugin does not list fails the build", () => {
+  const [listed, forgotten] = ["select 1", "select 2"].map((sql) => query({ row: t.u32, sql }));
+  assert.throws(() => listQueries({ listed: listed! }), /add this query to `queries` of the plugin: select 2/);
+  assert.throws(() => listQueries({ forgotten: forgotten!, again: forgotten! }), /'again' is listed twice/);
 });

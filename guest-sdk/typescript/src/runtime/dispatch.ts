@@ -14,7 +14,7 @@ import { type Ended, respond } from "../outbox/handler";
 import { parseWord, wanted } from "../parse";
 import { attempts } from "../password";
 import type { PluginOptions } from "../plugin";
-import { unwrapResult } from "../query";
+import { listQueries, unwrapResult } from "../query";
 import { type Lowered, Rejection, lower } from "../rejection";
 import { rejecting } from "../rejects";
 import { isInteger, replier } from "../replies";
@@ -60,7 +60,7 @@ export function install(options: PluginOptions): Installed[] {
   for (const table of options.tables?.slice(0, LOOKED_UP_MAX) ?? []) opened.push(table, table.rows);
   const { topics = [], jobs = [], handlers = [], settings = [] } = options;
   for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
-  for (const [name, declared] of Object.entries(options.queries ?? {})) declared.list(name);
+  listQueries(options.queries ?? {});
   for (const [name, invariant] of invariantsOf(options)) {
     const run = () => runInvariant(invariant, settle);
     addCommand(`invariant:${name}`, false, invariant.declaration, run, context, 0, () => undefined, settle, 0, 0, undefined);
