@@ -138,11 +138,12 @@ pub(super) fn register(connection: &Connection) -> Result<()> {
 
 fn register_for_users(connection: &Connection) -> Result<()> {
     // SQLite's own functions change only ASCII.
-    add(connection, "upper", 1, |call| {
-        in_case(call, char::to_uppercase)
-    })?;
+    add(connection, "upper", 1, upper)?;
     add(connection, "lower", 1, |call| {
-        in_case(call, char::to_lowercase)
+        // As an index that ignores case, and a plugin's query.
+        let mut bytes = text(call, 0)?.as_bytes().to_vec();
+        hostd_schema::encoding::fold_case(&mut bytes, 0);
+        Ok(String::from_utf8_lossy(&bytes).into_owned().into())
     })?;
     add(connection, "duration", 1, |call| {
         let nanos = hostd_schema::parse_duration(text(call, 0)?)
@@ -169,12 +170,9 @@ fn register_for_users(connection: &Connection) -> Result<()> {
 }
 
 /// A letter stays as it is if the other case needs several, as for `ß`.
-fn in_case<I: ExactSizeIterator<Item = char>>(
-    call: &Context<'_>,
-    change: fn(char) -> I,
-) -> Checked<Value> {
-    let letter = |it| {
-        Some(change(it))
+fn upper(call: &Context<'_>) -> Checked<Value> {
+    let letter = |it: char| {
+        Some(it.to_uppercase())
             .filter(|all| all.len() == 1)
             .and_then(|mut all| all.next())
             .unwrap_or(it)

@@ -3,7 +3,15 @@
 use std::collections::BTreeSet;
 
 /// Tokens of PostgreSQL's syntax, where `'` is any literal in quotes, and what SQLite has for them.
-const HINTS: [(&[&str], &str); 9] = [
+const HINTS: [(&[&str], &str); 11] = [
+    (
+        &["= any ("],
+        "for value = ANY(list), write list MATCH value",
+    ),
+    (
+        &["array ("],
+        "for array(SELECT x …), write (SELECT json_group_array(x) …)",
+    ),
     (&[": :"], "for x::date, write CAST(x AS DATE)"),
     (
         &["extract (", "date_part ("],

@@ -144,12 +144,12 @@ pub(super) fn concatenate(left: Value, right: Value) -> Checked<Value> {
 
 /// The operands of `LIKE` or `GLOB`: the text, the pattern, and perhaps the escape character.
 pub(super) fn pattern(operands: Vec<Value>, ignores_case: bool) -> Checked<Vec<Value>> {
-    // SQLite's LIKE ignores only the case of ASCII.
+    // SQLite's LIKE ignores only the case of ASCII. `İ` and the Kelvin sign have their lowercase there.
     let needs_lower = ignores_case
         && !operands
             .get(1)
             .and_then(Value::text)
-            .is_some_and(str::is_ascii);
+            .is_some_and(|it| it.is_ascii() && !it.contains(['i', 'I', 'k', 'K']));
     let convert = |operand: Value| {
         let text = if operand.ty.is_decimal() {
             operand.shown()
