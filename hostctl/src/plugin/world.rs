@@ -43,6 +43,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
         "application",
         "logic",
         "backend",
+        "migrating",
     ] {
         for (name, content) in for_c(world)?.iter() {
             write(format!("c/{name}"), content)?;
