@@ -101,6 +101,6 @@ func (c *chain) advance(pages []page) (shown int, _ *Error) {
 }
 
 func noLivePages() *Error {
-	return errorf("unsupported", "the command does not take the cursors of live pages: it must pass its cursor to `page`; "+
+	return errorf("unsupported", "the command does not take the cursors of live pages: it must call `page` once, or filter in a paged query; "+
 		"if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`")
 }

@@ -111,6 +111,6 @@ impl Chain {
 }
 
 fn unsupported() -> CallError {
-    let message = "the command does not take the cursors of live pages: it must pass its cursor to `page`; if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`";
+    let message = "the command does not take the cursors of live pages: it must call `page` once, or filter in a paged query; if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`";
     Failure::new(FailureCode::Unsupported, message).into()
 }

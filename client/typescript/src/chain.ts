@@ -82,7 +82,7 @@ export class Chain {
 
 function unsupported(cause?: HostdError): HostdError {
   const message =
-    "the command does not take the cursors of live pages: it must pass its cursor to `page`; " +
+    "the command does not take the cursors of live pages: it must call `page` once, or filter in a paged query; " +
     "if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`";
   return advised("unsupported", "this list is not available; reload the page", message, cause);
 }

@@ -13,7 +13,7 @@ _GROWTH_MAX = 256
 _ROUNDS_MAX = 32
 
 _UNSUPPORTED = (
-    "the command does not take the cursors of live pages: it must pass its cursor to `page`; "
+    "the command does not take the cursors of live pages: it must call `page` once, or filter in a paged query; "
     "if the plugin was built with an SDK before 0.4, build it again with `hostctl plugin build`"
 )
 
