@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use tokio::task::JoinSet;
 
 use crate::options::Timing;
+use crate::random::Random;
 
 /// One request in flight at a time.
 pub(crate) trait Lane: Send + 'static {
@@ -64,6 +65,29 @@ pub(crate) async fn run_pipelines<P: Pipeline>(
     timing: Timing,
 ) -> Result<Measured> {
     let drive = |client, window| repeat_pipeline(client, in_flight, window);
+    side_by_side(clients, timing, drive).await
+}
+
+/// Runs clients that together send so many requests a second, at random times. A latency counts from when its request was due, so a slow
+/// answer does not hide those that wait behind it.
+pub(crate) async fn run_at_rate<P: Pipeline>(
+    clients: Vec<P>,
+    rate: u32,
+    timing: Timing,
+) -> Result<Measured> {
+    let mean = Duration::from_secs(clients.len() as u64) / rate;
+    let drive = |mut client: P, window: Range<Instant>| async move {
+        let (mut tally, mut random, mut due) = (Tally::default(), Random::fresh(), Instant::now());
+        loop {
+            due += mean.mul_f64(-(1.0 - random.fraction()).ln());
+            if due.max(Instant::now()) >= window.end {
+                return Ok(tally);
+            }
+            tokio::time::sleep_until(due.into()).await;
+            client.send(1).await?;
+            tally.record(client.receive().await?, due, &window);
+        }
+    };
     side_by_side(clients, timing, drive).await
 }
 
@@ -249,6 +273,31 @@ mod tests {
         assert!(measured.errors > 0);
         assert_eq!(measured.first_error, "tenth");
         assert!(measured.total >= measured.operations);
+    }
+
+    /// Takes 20 ms for each answer.
+    struct Slow;
+
+    impl Pipeline for Slow {
+        async fn send(&mut self, _: usize) -> Result<()> {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            Ok(())
+        }
+
+        async fn receive(&mut self) -> Result<Result<()>> {
+            tokio::task::yield_now().await;
+            Ok(Ok(()))
+        }
+    }
+
+    #[tokio::test]
+    async fn at_a_rate_a_latency_includes_the_wait_behind_earlier_requests() {
+        let timing = Timing {
+            warmup: Duration::from_millis(200),
+            duration: Duration::from_secs(1),
+        };
+        let measured = run_at_rate(vec![Slow], 100_000, timing).await.unwrap();
+        assert!(measured.p50_us > 150_000.0, "{measured:?}");
     }
 
     #[test]

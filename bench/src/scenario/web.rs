@@ -38,6 +38,7 @@ pub(super) async fn measure(
             let visit = Visit {
                 site,
                 clients,
+                rate: None,
                 workload,
             };
             let note = nodejs
@@ -53,16 +54,22 @@ pub(super) async fn measure(
         Visit {
             site,
             clients,
+            rate: None,
             workload,
         }
         .sample(options.timing().without_warmup())
         .await?;
     }
     let mut visits = Vec::new();
-    for &clients in given_or(&options.clients, &[clients]) {
+    let usual = [clients];
+    let loads = given_or(&options.clients, &usual)
+        .iter()
+        .map(|it| (*it, None));
+    for (clients, rate) in loads.chain(options.rate.map(|it| (clients, Some(it)))) {
         visits.extend(sites.iter().map(|site| Visit {
             site,
             clients,
+            rate,
             workload,
         }));
     }

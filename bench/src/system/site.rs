@@ -153,12 +153,15 @@ fn check(status: u16, body: &[&[u8]]) -> Result<()> {
 pub(crate) struct Visit<'a> {
     pub(crate) site: &'a Site,
     pub(crate) clients: usize,
+    /// Their requests a second. Without it, each sends the next one at once.
+    pub(crate) rate: Option<u32>,
     pub(crate) workload: Workload<'a>,
 }
 
 impl Case for Visit<'_> {
     fn load(&self) -> String {
-        format!("{}×1", self.clients)
+        let rate = self.rate.map(|rate| format!(" at {rate}/s"));
+        format!("{}×1{}", self.clients, rate.unwrap_or_default())
     }
 
     fn system(&self) -> String {
@@ -167,7 +170,10 @@ impl Case for Visit<'_> {
 
     fn is_compared_with(&self, other: &Self) -> bool {
         let (own, other) = (self.site, other.site);
-        own.is_hostd && !other.is_hostd && own.is_replicated == other.is_replicated
+        self.rate.is_none()
+            && own.is_hostd
+            && !other.is_hostd
+            && own.is_replicated == other.is_replicated
     }
 
     async fn sample(&self, timing: Timing) -> Result<Sample> {
@@ -183,7 +189,11 @@ impl Case for Visit<'_> {
                 wire: self.site.connect(client).await?,
             });
         }
-        comparison::measure(&self.site.pids, load::run_pipelines(clients, 1, timing)).await
+        let pids = &self.site.pids;
+        match self.rate {
+            Some(rate) => comparison::measure(pids, load::run_at_rate(clients, rate, timing)).await,
+            None => comparison::measure(pids, load::run_pipelines(clients, 1, timing)).await,
+        }
     }
 }
 
