@@ -265,12 +265,11 @@ pub(crate) fn take_child<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], Invalid> 
 /// The bytes after a length, and the rest.
 #[inline]
 pub fn split_child(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = match bytes {
-        [length @ ..0x80, rest @ ..] => (usize::from(*length), rest),
-        _ => {
-            let (length, length_bytes) = long_length(bytes)?;
-            (length as usize, bytes.get(length_bytes.get().into()..)?)
-        }
+    let (length, rest) = if let [length @ ..0x80, rest @ ..] = bytes {
+        (usize::from(*length), rest)
+    } else {
+        let (length, length_bytes) = long_length(bytes)?;
+        (length as usize, bytes.get(length_bytes.get().into()..)?)
     };
     rest.split_at_checked(length)
 }
