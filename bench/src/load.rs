@@ -68,7 +68,7 @@ pub(crate) async fn run_pipelines<P: Pipeline>(
     side_by_side(clients, timing, drive).await
 }
 
-/// Runs clients that together send so many requests a second, at random times. A latency counts from when its request was due, so a slow
+/// Runs clients that together send `rate` requests a second, at random times. A latency counts from when its request was due, so a slow
 /// answer does not hide those that wait behind it.
 pub(crate) async fn run_at_rate<P: Pipeline>(
     clients: Vec<P>,

@@ -68,7 +68,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "N", value_delimiter = ',', value_parser = count(10_000))]
     pub(crate) clients: Vec<usize>,
 
-    /// conduit, list, shop: also measure latencies while so many requests a second arrive at random times
+    /// conduit, list, shop: also measure latencies while N requests a second arrive at random times
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rate: Option<u32>,
 

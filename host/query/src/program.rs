@@ -148,7 +148,7 @@ pub(crate) enum Expr {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Period {
-    /// Of so many seconds, counted from a Monday.
+    /// Its length. Periods are counted from a Monday, so that weeks begin on one.
     Seconds(u32),
     Months(u8),
 }

@@ -203,8 +203,8 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     refuse_interrupted(&directory)?;
-    let mut doors = Listeners::bind(config.listen, &credentials, config.tls.require).await?;
-    let site = config.web.open_site_port(&mut doors)?;
+    let mut listeners = Listeners::bind(config.listen, &credentials, config.tls.require).await?;
+    let site = config.web.open_site_port(&mut listeners)?;
     if let Some(copy) = &copy {
         // A terminal that is closed must not leave real data behind.
         let mut hangup = signal(SignalKind::hangup())?;
@@ -214,7 +214,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
                 _ = hangup.recv() => {}
             }
         });
-        let restoration = restoration(config.node_id, doors.quic.local_addr()?.to_string());
+        let restoration = restoration(config.node_id, listeners.quic.local_addr()?.to_string());
         let restore = copy.restore(directory.path().into(), Arc::clone(&engine), restoration);
         tokio::select! {
             biased;
@@ -226,7 +226,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
         &config,
         Arc::clone(&engine),
         credentials.into(),
-        doors,
+        listeners,
         &directory,
     )
     .await?;

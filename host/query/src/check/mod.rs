@@ -307,7 +307,7 @@ impl Checker<'_, '_> {
         })
     }
 
-    /// A term of `ORDER BY` or `GROUP BY`. Whoever writes a text or an argument there means the field of that name.
+    /// A term of `ORDER BY` or `GROUP BY`. It refuses a text or an argument, which SQL does not take as a field's name.
     fn varying(&mut self, tree: &syntax::Expr) -> Checked<Typed> {
         if matches!(tree.form, Form::Argument(_) | Form::Text(_)) {
             return tree.at.fail("this is the same for all rows, and names no field; declare a query for each order, or write `case when :sort = 'name' then name end`");

@@ -46,7 +46,7 @@ pub(crate) fn show_date(days: i128) -> String {
     String::from_utf8_lossy(&digits(days * DAY_NS)[..10]).into()
 }
 
-/// The first day of a day's period, if each year is divided into periods of so many months. Days count from 1970-01-01.
+/// The first day of the month, quarter or year that contains `day`, if `months` is 1, 3 or 12. Days count from 1970-01-01.
 pub fn first_of_months(day: i128, months: u8) -> Option<i128> {
     let epoch = OffsetDateTime::UNIX_EPOCH.date();
     let date = epoch + ::time::Duration::days(DATES.contains(&day).then_some(day as i64)?);

@@ -20,7 +20,7 @@ use crate::row::batch::{Accepts, Batch};
 use crate::row::key::{Remaining, Sought};
 use crate::{Base, Fault, Key, Layers, Revision, Row, Table, Writes};
 
-/// After so many rows, a scan reads half as many ahead as it has had, up to the maximum.
+/// A scan begins to read ahead after this number of rows. A batch has half the rows read so far, up to the maximum.
 const UNBATCHED_ROWS: usize = 8;
 const BATCH_ROWS_MAX: usize = 64;
 
