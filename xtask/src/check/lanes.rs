@@ -12,7 +12,7 @@ use cluster_tests::{BUILD_PLUGINS, SKIPPED_FILE, cpu_time_with_children, target_
 
 use super::Outcome;
 use super::queue::{Next, Queue};
-use super::report::{Details, Report, Tests};
+use super::report::{Details, Report, Tests, panics_in_output};
 use super::steps::{Lane, Step};
 use crate::build::Build;
 
@@ -178,7 +178,9 @@ impl Run {
         let status = run_into(&output, &mut command, is_kept).context("the step does not start")?;
         let reasons = std::fs::read_to_string(reasons.path())?;
         details.skipped.extend(reasons.lines().map(str::to_owned));
-        details.tests = Tests::in_output(&String::from_utf8_lossy(&std::fs::read(&output)?));
+        let printed = String::from_utf8_lossy(&std::fs::read(&output)?).into_owned();
+        details.tests = Tests::in_output(&printed);
+        details.panics = panics_in_output(&printed);
         let cpu_ms = std::fs::read_to_string(cpu.path())?.parse();
         details.cpu = cpu_ms.ok().map(Duration::from_millis);
         let (name, output) = (step.name, output.display());

@@ -26,6 +26,28 @@ pub(super) struct Details {
     pub(super) cpu: Option<Duration>,
     /// What its test programs have counted. `None` if it has run none, as a linter.
     pub(super) tests: Option<Tests>,
+    /// The panics of its failed tests. A CI service may show only the end of the output, so the summary repeats them.
+    pub(super) panics: Vec<String>,
+}
+
+/// How many panics the summary shows for a step, and how many characters of each.
+const PANICS_MAX: usize = 3;
+const PANIC_CHARS_MAX: usize = 500;
+
+/// The last panic in the output of each failed test, in one line.
+pub(super) fn panics_in_output(output: &str) -> Vec<String> {
+    let panic = |section: &str| {
+        let (name, printed) = section.split_once(" stdout ----\n")?;
+        let printed = printed.split("\nfailures:\n").next()?;
+        let (_, message) = printed
+            .rsplit_once(" panicked at ")
+            .unwrap_or(("", printed));
+        let words: Vec<_> = message.split_whitespace().collect();
+        let line = format!("{name}: {}", words.join(" "));
+        Some(line.chars().take(PANIC_CHARS_MAX).collect())
+    };
+    let sections = output.split("\n---- ").skip(1);
+    sections.filter_map(panic).take(PANICS_MAX).collect()
 }
 
 /// Numbers of tests.
@@ -139,7 +161,8 @@ pub(super) fn summary(reports: &[Report], total: Duration, notes: &str) -> Strin
             text,
             "{word:>8}  {name:<18} {tests:>5} {time:>9} {cpu:>10}{error}"
         );
-        for reason in &report.details.skipped {
+        let panics = report.details.panics.iter().filter(|_| report.has_failed());
+        for reason in report.details.skipped.iter().chain(panics) {
             let _ = writeln!(text, "{:>12}{reason}", "");
         }
     }
@@ -192,6 +215,23 @@ test shows_a_test result: ok. 1 passed; 0 failed; ... ok
 test result: ok. 7 passed; 0 failed; 2 ignored; 0 measured; 40 filtered out; finished in 0.01s
 test result: FAILED. 120 passed; 3 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.50s
 ";
+
+    #[test]
+    fn the_summary_names_failed_tests_with_their_panics() {
+        let output = "failures:\n\n---- log::kills stdout ----\nnode 1: ready\n\nthread 'log::kills' panicked at log.rs:7:9:\nin vain:\n  a leader\n\n\
+                      ---- zones::update stdout ----\nError: no zone\n\nfailures:\n    log::kills\n    zones::update\n";
+        let report = Report::of("stories", |details| {
+            details.panics = panics_in_output(output);
+            anyhow::bail!("tests fail")
+        });
+        let text = summary(&[report], Duration::ZERO, "");
+        let lines: Vec<_> = text.lines().map(str::trim).collect();
+        let expected = [
+            "log::kills: log.rs:7:9: in vain: a leader",
+            "zones::update: Error: no zone",
+        ];
+        assert_eq!(lines[3..5], expected, "{text}");
+    }
 
     #[test]
     fn the_last_line_counts_tests_and_only_a_failure_is_an_error() {
