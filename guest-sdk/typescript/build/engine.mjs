@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import process from "node:process";
 
-import { addShortArenas, fillArenas, makeImmortal } from "./heap.mjs";
+import { addShortArenas, fillArenas, fillHoles, makeImmortal } from "./heap.mjs";
 import { hashesWhileLoading } from "./imports.mjs";
 import { BuildError } from "./tools.mjs";
 
@@ -187,6 +187,7 @@ export class Engine {
       // The engine links each new object and string to the last one, so these are in that page too.
       this.#engine.JS_NewObject(this.#context);
       this.#engine.JS_NewStringLen(this.#context, this.store(Buffer.from("last")), 4);
+      fillHoles(this, (bytes) => this.allocate(bytes), this.#engine.free);
     }
     /** @type {Record<string, number>} */
     const globals = {};

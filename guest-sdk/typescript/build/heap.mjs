@@ -35,6 +35,30 @@ export function fillArenas(engine, runtime, allocate) {
   }
 }
 
+/** A hole of this size has room for all the blocks of a usual call. */
+const LARGE_HOLE_BYTES = 64 << 10;
+
+/**
+ * Fills the smaller holes between the blocks of the C library. It takes the hole that fits best, so replies of different sizes
+ * would each write other pages.
+ *
+ * @param {{ memory: Buffer }} engine
+ * @param {(bytes: number) => number} allocate
+ * @param {(address: number) => unknown} free
+ */
+export function fillHoles(engine, allocate, free) {
+  // The large holes are taken for now. The memory grows for the last block, so no hole is behind that.
+  const taken = [];
+  for (const { length } = engine.memory; engine.memory.length === length; ) taken.push(allocate(LARGE_HOLE_BYTES));
+  const end = Math.max(...taken);
+  for (let bytes = LARGE_HOLE_BYTES / 2; bytes >= 8; bytes /= 2) {
+    let block = allocate(bytes);
+    while (block < end) block = allocate(bytes);
+    free(block);
+  }
+  for (const block of taken) free(block);
+}
+
 /**
  * Divides a page into short arenas for the smallest sizes, which the engine uses first. A small call then writes this one page,
  * instead of one for each size.

@@ -29,3 +29,23 @@ test("a wrong offset is named", async () => {
     LAYOUT.runtime.collected -= 8;
   }
 });
+
+test("after the holes are filled, blocks of all sizes begin at one address", async () => {
+  const [{ BareEngine }, { fillHoles }] = await Promise.all([load("layout"), load("heap")]);
+  const engine = new BareEngine(new WebAssembly.Module(stock));
+  const allocate = (bytes: number): number => engine.call("calloc", 1, bytes);
+  const free = (address: number) => engine.call("free", address);
+  const sizes = Array.from({ length: 50 }, (_, step) => 8 + 20 * step * step);
+  const places = () =>
+    new Set(
+      sizes.map((bytes) => {
+        const block = allocate(bytes);
+        free(block);
+        return block;
+      }),
+    );
+  for (const [hole] of sizes.map((bytes) => [allocate(bytes), allocate(100_000)] as const)) free(hole);
+  assert.ok(places().size > 40);
+  fillHoles(engine, allocate, free);
+  assert.equal(places().size, 1);
+});
