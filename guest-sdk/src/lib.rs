@@ -287,7 +287,7 @@ pub mod __private {
         pub use crate::invariants::{CheckedRow, InvariantInfo, InvariantResult, all_invariants};
         pub use crate::ownership::{OwnershipInfo, OwnershipResult, all_ownership, decode_change};
         pub use crate::plugin::Unit;
-        pub use crate::queries::{QueryInfo, run_query};
+        pub use crate::queries::{DeclaredQuery, QueryInfo, run_query};
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;
         pub use crate::table::key::{check_indexed, write_primary};

@@ -36,9 +36,16 @@ pub trait QueryResult: Sized {
     fn from_encoded(bytes: Vec<u8>) -> Self;
 }
 
+/// A query that is in the plugin's schema. `#[plugin(queries = […])]` implements it.
+#[diagnostic::on_unimplemented(
+    message = "the plugin does not list the query `{Self}`",
+    note = "add it: #[plugin(queries = [{Self}])]"
+)]
+pub trait DeclaredQuery {}
+
 /// Runs the query with this name, for the record of its arguments.
 #[inline]
-pub fn run_query<R: QueryResult>(name: &'static str, arguments: &[u8]) -> R {
+pub fn run_query<Q: DeclaredQuery, R: QueryResult>(name: &'static str, arguments: &[u8]) -> R {
     R::from_encoded(queries::run(fnv(name.as_bytes()), arguments))
 }
 

@@ -66,7 +66,7 @@ use syn::Error;
 ///   package's description;
 /// - `tables = [Order, …]`: its tables, each a [`derive@Record`] with `#[key]` fields. Using a table that is not listed
 ///   does not compile;
-/// - `queries = [newest, …]`: its functions with [`macro@query`];
+/// - `queries = [newest, …]`: its functions with [`macro@query`]. One that is not listed does not compile;
 /// - `topics = [sold: Sale, …]`: topics whose events have a type. Each becomes a constant, here `Self::SOLD`, for
 ///   `Context::topic`;
 /// - `settings = [fee: u32 = 250, …]`: values that an operator can change, each with a type that a [`derive@Record`] can

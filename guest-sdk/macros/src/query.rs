@@ -71,7 +71,7 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> Result<TokenS
             let _: &::hostd_sdk::View = #view;
             let mut __arguments = ::std::vec::Vec::with_capacity(64);
             #(#writes)*
-            ::hostd_sdk::__private::__sdk::run_query(#name, &__arguments)
+            ::hostd_sdk::__private::__sdk::run_query::<#function, _>(#name, &__arguments)
         }
 
         #[doc(hidden)]

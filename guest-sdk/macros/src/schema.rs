@@ -70,11 +70,13 @@ pub(crate) fn declarations(arguments: &Arguments, owner: &Ident) -> TokenStream 
             }
         }
     });
+    let queries = &arguments.queries;
     let import = (!tables.is_empty()).then(|| quote!(::hostd_sdk::__import_tables!();));
     let settings = setting::constants(&arguments.settings, owner);
     quote! {
         #import
         #(impl ::hostd_sdk::table::Declared for #tables {})*
+        #(impl ::hostd_sdk::__private::__sdk::DeclaredQuery for #queries {})*
         #(#topics)*
         #settings
     }

@@ -59,6 +59,14 @@
 //! }
 //! ```
 //!
+//! The same holds for a query:
+//!
+//! ```compile_fail,E0277
+//! # use hostd_sdk::prelude::*;
+//! #[query("select number from seats limit 20")]
+//! fn first_seats(view: &View) -> Vec<u32>;
+//! ```
+//!
 //! A read command cannot write:
 //!
 //! ```compile_fail,E0599
