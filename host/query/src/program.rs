@@ -134,7 +134,8 @@ pub(crate) enum Expr {
     Case(Vec<Expr>),
     Coalesce(Vec<Expr>),
     Arithmetic(Operator, Box<[Expr; 2]>),
-    Like(Box<[Expr; 2]>),
+    /// With the escape character.
+    Like(Box<[Expr; 2]>, Option<u8>),
     Concat(Box<[Expr; 2]>),
     Lower(Box<Expr>),
     Absolute(Box<Expr>),
@@ -267,7 +268,7 @@ impl Expr {
             }
             Self::Compare(_, both)
             | Self::Arithmetic(_, both)
-            | Self::Like(both)
+            | Self::Like(both, _)
             | Self::Concat(both) => (both.iter().collect(), None),
             Self::Exists(select) | Self::Subquery(select) => (Vec::new(), Some(*select)),
             Self::In(value, set) => {

@@ -1,6 +1,7 @@
 //! Resolves the names of a query, and checks its types. This file has the clauses of a `SELECT`.
 
 mod expression;
+mod functions;
 mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -608,7 +609,7 @@ impl Checker<'_, '_> {
 /// The columns that have a value if a condition holds.
 fn required_columns(condition: &Expr) -> Vec<Column> {
     let operands = match condition {
-        Expr::Compare(_, both) | Expr::Like(both) => both.iter().collect(),
+        Expr::Compare(_, both) | Expr::Like(both, _) => both.iter().collect(),
         Expr::In(value, _) => vec![&**value],
         Expr::Not(test) => {
             if let Expr::IsNull(value) = &**test {

@@ -38,8 +38,8 @@ pub(crate) enum Bound {
     /// Each with whether the value is included.
     From(Expr, bool),
     To(Expr, bool),
-    /// The beginning of this pattern of `LIKE`.
-    Prefix(Expr),
+    /// The beginning of this pattern of `LIKE`, with this escape character.
+    Prefix(Expr, Option<u8>),
 }
 
 #[derive(Debug)]
@@ -137,10 +137,10 @@ impl Planner<'_> {
                 (Test::Present, _) => Bound::Present,
                 (Test::From(value, is_included), false) => Bound::From(value.clone(), is_included),
                 (Test::To(value, is_included), false) => Bound::To(value.clone(), is_included),
-                (Test::Like(pattern), true) => Bound::Prefix(pattern.clone()),
+                (Test::Like(pattern, escape), true) => Bound::Prefix(pattern.clone(), escape),
                 _ => continue,
             };
-            access.take(restriction, !matches!(bound, Bound::Prefix(_)));
+            access.take(restriction, !matches!(bound, Bound::Prefix(..)));
             access.bounds.push(bound);
         }
         Some(access)

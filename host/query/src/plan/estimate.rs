@@ -57,7 +57,7 @@ pub(super) fn condition_share(
     match test {
         Test::Equal(_) | Test::EqualInLowercase(_) | Test::Item(_) => equal,
         Test::In(set) => (equal * set_size(set)).min(0.9),
-        Test::Like(_) => 0.001,
+        Test::Like(..) => 0.001,
         Test::From(bound, _) | Test::To(bound, _) => range_share(&table.fields[*field].kind, bound),
         Test::Absent | Test::Present => 0.5,
     }
@@ -90,7 +90,7 @@ pub(super) fn access(table: &Table, access: &Access) -> (f64, f64) {
                 range_share(&order.parts[access.keys.len()].kind, bound)
             }
             Bound::From(..) | Bound::To(..) => 0.1,
-            Bound::Prefix(_) => 0.001,
+            Bound::Prefix(..) => 0.001,
         };
     }
     let keys = match &access.totals {

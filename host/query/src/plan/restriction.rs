@@ -23,8 +23,8 @@ pub(super) enum Test<'a> {
     /// Each with whether the bound is included.
     From(&'a Expr, bool),
     To(&'a Expr, bool),
-    /// A pattern that does not begin with a wildcard.
-    Like(&'a Expr),
+    /// A pattern that does not begin with a wildcard, and its escape character.
+    Like(&'a Expr, Option<u8>),
 }
 
 impl<'a> Planner<'a> {
@@ -87,14 +87,14 @@ impl<'a> Planner<'a> {
             {
                 Some((field(own)?, Test::In(set)))
             }
-            Expr::Like(both) if is_known(&both[1]) && has_prefix(&both[1]) => {
+            Expr::Like(both, escape) if is_known(&both[1]) && has_prefix(&both[1]) => {
                 // LIKE ignores case, so `lower` changes nothing.
                 let own = if let Expr::Lower(own) = &both[0] {
                     own
                 } else {
                     &both[0]
                 };
-                Some((field(own)?, Test::Like(&both[1])))
+                Some((field(own)?, Test::Like(&both[1], *escape)))
             }
             _ => None,
         }

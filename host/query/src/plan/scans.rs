@@ -39,7 +39,7 @@ impl Planner<'_> {
         let is_key = |it: &&Restriction<'_>| {
             !matches!(
                 it.test,
-                Test::From(..) | Test::To(..) | Test::Like(_) | Test::Present
+                Test::From(..) | Test::To(..) | Test::Like(..) | Test::Present
             )
         };
         let mut fields: Vec<_> = restrictions
@@ -105,7 +105,7 @@ impl Planner<'_> {
         }
         let ignores_case = |field| {
             (restrictions.iter()).any(|it| {
-                it.field == field && matches!(it.test, Test::EqualInLowercase(_) | Test::Like(_))
+                it.field == field && matches!(it.test, Test::EqualInLowercase(_) | Test::Like(..))
             })
         };
         let exists = |order: &Order| {

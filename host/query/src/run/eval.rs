@@ -72,12 +72,14 @@ impl<'q> Run<'q> {
             Expr::IsNull(operand) => Some(self.eval(operand, env)?.is_null()),
             Expr::In(value, set) => self.contains(set, &self.eval(value, env)?, env)?,
             Expr::Exists(select) => Some(!self.values(*select, env, 1)?.is_empty()),
-            Expr::Like(both) => match (self.eval(&both[0], env)?, self.eval(&both[1], env)?) {
-                (Value::Bytes(text), Value::Bytes(pattern)) => {
-                    Some(self.is_like(&self.lower(text)?, &self.lower(pattern)?)?)
+            Expr::Like(both, escape) => {
+                match (self.eval(&both[0], env)?, self.eval(&both[1], env)?) {
+                    (Value::Bytes(text), Value::Bytes(pattern)) => {
+                        Some(self.is_like(&self.lower(text)?, &self.lower(pattern)?, *escape)?)
+                    }
+                    _ => None,
                 }
-                _ => None,
-            },
+            }
             _ => self.eval(expr, env)?.truth(),
         })
     }
@@ -170,7 +172,7 @@ impl<'q> Run<'q> {
             | Expr::IsNull(_)
             | Expr::In(..)
             | Expr::Exists(_)
-            | Expr::Like(_) => Value::of_truth(self.truth(expr, env)?),
+            | Expr::Like(..) => Value::of_truth(self.truth(expr, env)?),
         })
     }
 
@@ -223,7 +225,7 @@ impl<'q> Run<'q> {
     }
 
     /// After a mismatch, only the last `%` takes more of the text, so the work is at most the product of the two lengths.
-    fn is_like(&self, text: &[u8], pattern: &[u8]) -> Ran<bool> {
+    fn is_like(&self, text: &[u8], pattern: &[u8], escape: Option<u8>) -> Ran<bool> {
         let letter_bytes = |at: usize| {
             1 + text[at + 1..]
                 .iter()
@@ -233,10 +235,12 @@ impl<'q> Run<'q> {
         let (mut at, mut next, mut retry) = (0, 0, None);
         while at < text.len() {
             self.spend(4)?;
+            let literal =
+                next + usize::from(escape.is_some() && pattern.get(next) == escape.as_ref());
             match (pattern.get(next), retry) {
                 (Some(b'%'), _) => (next, retry) = (next + 1, Some((at, next + 1))),
                 (Some(b'_'), _) => (at, next) = (at + letter_bytes(at), next + 1),
-                (Some(byte), _) if *byte == text[at] => (at, next) = (at + 1, next + 1),
+                _ if pattern.get(literal) == Some(&text[at]) => (at, next) = (at + 1, literal + 1),
                 (_, Some((taken, after))) => {
                     (at, next) = (taken + letter_bytes(taken), after);
                     retry = Some((at, after));

@@ -156,6 +156,17 @@ fn push_part(part: &Part, value: &Value<'_>, out: &mut Vec<u8>) {
     }
 }
 
+/// What a pattern of `LIKE` has before its first wildcard.
+fn literal_start(pattern: &[u8], escape: Option<u8>) -> Vec<u8> {
+    let mut bytes = pattern.iter().copied();
+    let next = || match bytes.next()? {
+        b'%' | b'_' => None,
+        byte if Some(byte) == escape => bytes.next(),
+        byte => Some(byte),
+    };
+    std::iter::from_fn(next).collect()
+}
+
 impl<'q> Reader<'_, 'q> {
     /// Appends the keys from this one on to the prefix, and reads the range of each combination.
     fn ranges(&self, number: usize, prefix: &mut Vec<u8>, visit: VisitRow<'_, 'q>) -> Ran<Flow> {
@@ -345,7 +356,7 @@ impl<'q> Reader<'_, 'q> {
         };
         let mut end = key(&mut [].into_iter(), true);
         for bound in &access.bounds {
-            let (Bound::From(expr, _) | Bound::To(expr, _) | Bound::Prefix(expr)) = bound else {
+            let (Bound::From(expr, _) | Bound::To(expr, _) | Bound::Prefix(expr, _)) = bound else {
                 continue;
             };
             let value = run.eval(expr, self.env)?;
@@ -354,12 +365,9 @@ impl<'q> Reader<'_, 'q> {
                 _ if value.is_null() => return Ok(None),
                 Bound::From(_, is_included) => start = start.max(at(&value, !is_included)),
                 Bound::To(_, is_included) => end = end.min(at(&value, *is_included)),
-                _ => {
-                    let text = value
-                        .bytes()
-                        .split(|byte| b"%_".contains(byte))
-                        .next()
-                        .unwrap_or_default();
+                Bound::Present => {}
+                Bound::Prefix(_, escape) => {
+                    let text = literal_start(value.bytes(), *escape);
                     if let Some((first, last)) = key::beginning_with(
                         at(&Value::Bytes(text.into()), false).split_off(prefix.len()),
                     ) {

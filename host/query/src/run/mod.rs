@@ -266,6 +266,13 @@ impl<'q> Run<'q> {
             }))
             .map(drop);
         }
+        if let Some(grouping) = &select.grouping
+            && grouping.keys.is_empty()
+            && offset == 0
+        {
+            // One group needs no sorting.
+            return self.groups(grouping, &early, env, &mut finish);
+        }
         let sorter = self.sorted(&early, env, offset.saturating_add(limit))?;
         sorter.visit(offset, env, &mut |env, _| finish(env))
     }

@@ -122,7 +122,8 @@ pub(crate) enum Form {
     Arithmetic(Operator, Box<[Expr; 2]>),
     Concat(Box<[Expr; 2]>),
     IsNull(Box<Expr>),
-    Like(Box<[Expr; 2]>),
+    /// With the character of `ESCAPE`.
+    Like(Box<[Expr; 2]>, Option<u8>),
     /// The value, and then the candidates.
     InValues(Vec<Expr>),
     InSelect(Box<Expr>, Box<Select>),

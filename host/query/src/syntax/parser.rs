@@ -38,7 +38,7 @@ const REFUSED: &[(&str, &str)] = &[
         "collate",
         "text sorts by its bytes; `lower(…)` ignores case",
     ),
-    ("escape glob regexp similar", "LIKE knows `%` and `_`"),
+    ("glob regexp similar", "LIKE knows `%` and `_`"),
     ("match", "write `value = ANY(list)`"),
     ("fetch", "use LIMIT and OFFSET"),
     (
@@ -415,7 +415,7 @@ impl Parser {
             self.word("and")?;
             Form::Between([left, low, self.concatenation()?].into())
         } else if self.take_word("like") || self.take_word("ilike") {
-            Form::Like([left, self.concatenation()?].into())
+            Form::Like([left, self.concatenation()?].into(), self.escape()?)
         } else if self.take_word("in") {
             self.candidates(left)?
         } else if is_negated {
@@ -429,6 +429,24 @@ impl Parser {
         } else {
             test
         })
+    }
+
+    /// It is no letter, because the pattern's case is ignored.
+    fn escape(&mut self) -> Parsed<Option<u8>> {
+        if !self.take_word("escape") {
+            return Ok(None);
+        }
+        let Expr { form, at, .. } = self.concatenation()?;
+        match form {
+            Form::Text(text)
+                if let [sign] = *text.as_bytes()
+                    && sign.is_ascii_punctuation()
+                    && !b"%_".contains(&sign) =>
+            {
+                Ok(Some(sign))
+            }
+            _ => at.fail(r"ESCAPE takes one punctuation mark in quotes, such as '\' or '!'"),
+        }
     }
 
     fn compared(&mut self, left: Expr, comparison: Comparison) -> Parsed<Form> {

@@ -128,6 +128,28 @@ fn a_timestamp_is_truncated_in_utc_also_before_1970() {
 }
 
 #[test]
+fn an_escaped_wildcard_is_a_letter_also_for_an_index() {
+    let names = ["_a", "ba", "_b", "%!", "_"].into_iter().zip(0..);
+    let users = Vec::from_iter(names.map(|(name, id)| json!({"id": id, "name": name})));
+    let mut data = Data::new(&stored(&blog(), &json!({"users": users})));
+    for (pattern, ids) in [
+        ("!_A", json!([0])),
+        ("!__", json!([0, 2])),
+        ("!%!!", json!([3])),
+        ("!_!", json!([])),
+    ] {
+        let sql =
+            format!("select id from users where name like '{pattern}' escape '!' order by id");
+        let declared = declare(&blog(), json!({"sql": sql, "row": "u32"})).unwrap();
+        assert_eq!(
+            data.run(&declared, &json!({})).unwrap().json,
+            ids,
+            "{pattern}"
+        );
+    }
+}
+
+#[test]
 fn case_is_ignored_in_all_letters() {
     assert_eq!(
         run("select id from users where name like 'éMI_e%'", "u32"),

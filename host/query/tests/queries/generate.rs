@@ -333,6 +333,9 @@ impl Generator {
             12 => {
                 let pattern = if self.one_in(2) {
                     format!("({} || '%')", self.operand(5))
+                } else if self.one_in(2) {
+                    let escaped = ["'a!_%'", "'!a%'", "'%!%'", "'a!!'", "'!_%'", "'%!_b'"];
+                    format!("{} escape '!'", self.pick(&escaped))
                 } else {
                     self.pick(&["'a%'", "'%B'", "'_'", "'a_%'", "'%%b%'"])
                         .into()

@@ -42,6 +42,11 @@ fn wrong_names_and_types_are_refused() {
         ),
         ("select ‹x›.id from posts p", "u32", "no table is named `x`"),
         (
+            "select id from users where name like 'a%' escape ‹'a'›",
+            "u32",
+            "one punctuation mark",
+        ),
+        (
             "select id from posts limit ‹case when false then 9 end›",
             "u32",
             "give it a default",

@@ -20,7 +20,7 @@ pub(super) const TARGET: Target = Target {
 
 /// A byte from 128 on stands for one of these, because few changes of letters get past the parser.
 const WORDS: &str = "select from where and or not in is null as join left on group by having order desc limit offset case when then else end \
-    exists between like any( array( count( sum( min( avg( round( coalesce( lower( (select t u. id n s l d :x , ( ) * = < - / % || 0 2 1.5 \
+    exists between like escape '!' any( array( count( sum( min( avg( round( coalesce( lower( (select t u. id n s l d :x , ( ) * = < - / % || 0 2 1.5 \
     9999999999999999999999999999 'a%' 'é' true";
 
 const SEEDS: [&str; 8] = [
