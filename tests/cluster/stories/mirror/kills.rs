@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
+use cluster_tests::WAIT_TIMEOUT;
 use hostd_client::Client;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
@@ -81,10 +82,18 @@ fn every_file_is_complete_after_a_mirror_was_killed() {
         cluster
             .hostctl()
             .ok(["pull", "/app", text(&elsewhere), "--once"])?;
-        let life_max = 2 * begun.elapsed();
-        let mut before = BTreeMap::new();
+        let mut life_max = 2 * begun.elapsed();
+        let mut before = BTreeMap::<u64, u64>::new();
         let mut random = SplitMix64::seed_from_u64(1);
-        for kill in 0..kills {
+        for kill in 0.. {
+            if kill >= kills {
+                if before.values().any(|round| *round > 1) {
+                    break;
+                }
+                // The first pull may have found no objects yet, or a machine that was less busy.
+                ensure!(life_max < WAIT_TIMEOUT, "no mirror lived long enough");
+                life_max *= 2;
+            }
             let mirror = Mirror::start(&cluster.hostctl(), &pull, &log)?;
             let fraction = f64::from(random.next_u32()) / f64::from(u32::MAX);
             std::thread::sleep(life_max.mul_f64(fraction));
@@ -108,10 +117,6 @@ fn every_file_is_complete_after_a_mirror_was_killed() {
         }
         stop.store(true, Ordering::Relaxed);
         let last = runtime.block_on(changing)??;
-        ensure!(
-            before.values().any(|round| *round > 1),
-            "no mirror lived long enough"
-        );
         cluster.hostctl().ok(["pull", "/app", pull[1], "--once"])?;
         let all = (0..OBJECTS).map(|object| (object, last)).collect();
         ensure!(rounds(&directories.target)? == all);

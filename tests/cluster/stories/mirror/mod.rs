@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Hostctl, Signal, WAIT_TIMEOUT, wait_for};
+use cluster_tests::{Hostctl, Signal, WAIT_TIMEOUT, wait_for, wait_until_idle};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -74,6 +74,12 @@ impl Mirror {
 
     fn says(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
+    }
+
+    /// As [`Self::stop`]. A trigger whose command has not quite ended would stay due, and run again at the next start.
+    fn stop_after_triggers(self) -> Result<String> {
+        wait_until_idle(self.process.id(), 1)?;
+        self.stop()
     }
 
     /// Stops it, and returns its output.

@@ -71,7 +71,7 @@ fn triggers_run_once_for_each_batch_of_their_path_until_they_succeed() {
         wait_for("others run", WAIT_TIMEOUT, || ran("tls") == expected)?;
         let password = fs::read(directories.target.join("db/password"))?;
         ensure!(password == b"hunter3");
-        let said = mirror.stop()?;
+        let said = mirror.stop_after_triggers()?;
         ensure!(said.contains("warning: trigger flaky: "), "{said}");
         ensure!(said.contains("warning: trigger broken: "), "{said}");
         let ignored = "warning: trigger tls.bak: it is not run";
@@ -159,7 +159,7 @@ fn a_mirror_reports_ready_when_all_files_exist_and_runs_triggers_for_missed_chan
             wait_for("the trigger runs", WAIT_TIMEOUT, || {
                 fs::read_to_string(&ran).is_ok_and(|ran| ran == expected)
             })?;
-            mirror.stop()?;
+            mirror.stop_after_triggers()?;
         }
         Ok(())
     });
