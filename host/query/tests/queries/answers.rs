@@ -130,7 +130,9 @@ fn a_timestamp_is_truncated_in_utc_also_before_1970() {
 #[test]
 fn an_escaped_wildcard_is_a_letter_also_for_an_index() {
     let names = ["_a", "ba", "_b", "%!", "_"].into_iter().zip(0..);
-    let users = Vec::from_iter(names.map(|(name, id)| json!({"id": id, "name": name})));
+    let users: Vec<_> = names
+        .map(|(name, id)| json!({"id": id, "name": name}))
+        .collect();
     let mut data = Data::new(&stored(&blog(), &json!({"users": users})));
     for (pattern, ids) in [
         ("!_A", json!([0])),

@@ -333,7 +333,7 @@ impl Generator {
             12 => {
                 let pattern = if self.one_in(2) {
                     format!("({} || '%')", self.operand(5))
-                } else if self.one_in(2) {
+                } else if self.one_in(3) {
                     let escaped = ["'a!_%'", "'!a%'", "'%!%'", "'a!!'", "'!_%'", "'%!_b'"];
                     format!("{} escape '!'", self.pick(&escaped))
                 } else {
