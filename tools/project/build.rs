@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
@@ -17,6 +17,7 @@ const CRATES: [&str; 12] = [
     "host/planted",
     "host/planted/macros",
     "host/protocol",
+    "host/query",
     "host/schema",
     "host/store",
 ];
@@ -55,6 +56,7 @@ fn main() -> io::Result<()> {
     for part in parts.chain(SHARED.into_iter().chain(OTHER_SDKS).map(String::from)) {
         collect(part, &mut files)?;
     }
+    check_dependencies(&files);
     // Its links lead into the manual, which a project does not get.
     files.remove("wit/README.md");
     let tests: Vec<_> = (files.iter())
@@ -73,6 +75,25 @@ fn main() -> io::Result<()> {
     }
     let out = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     std::fs::write(out.join("sdk.rs"), format!("&[\n{list}]\n"))
+}
+
+/// Fails the build if one of the [`CRATES`] depends on a crate of this workspace that a copy would lack.
+fn check_dependencies(files: &BTreeMap<String, String>) {
+    let others = files["Cargo.toml"].lines().filter_map(|line| {
+        let (name, rest) = line.split_once(" = { path = \"")?;
+        let (directory, _) = rest.split_once('"')?;
+        (!CRATES.contains(&directory)).then_some((name, directory))
+    });
+    for (name, directory) in others {
+        for user in CRATES {
+            let sections = files[&format!("{user}/Cargo.toml")].split("\n[");
+            let mut lines = sections
+                .filter(|section| !section.contains("dev-dependencies]"))
+                .flat_map(str::lines);
+            let is_used = lines.any(|line| line.split([' ', '.']).next() == Some(name));
+            assert!(!is_used, "{user} needs {directory}; add that to CRATES");
+        }
+    }
 }
 
 /// Reads a file, or all needed files below a directory.
