@@ -43,6 +43,9 @@ pub(crate) struct Problem {
 /// Limits the work of checking and planning all queries of a plugin, which holds up every node.
 pub(crate) struct Budget(usize);
 
+/// The least that checking one node of an expression takes. A plan's copy of it takes one step.
+pub(crate) const NODE_STEPS: usize = 16;
+
 impl Budget {
     pub(crate) fn new() -> Self {
         Self(5_000_000)
@@ -54,6 +57,10 @@ impl Budget {
             return at.fail("the plugin's queries take too long to plan; use fewer joins and optional filters in one query");
         }
         Ok(())
+    }
+
+    pub(crate) fn left(&self) -> usize {
+        self.0
     }
 
     pub(crate) fn is_spent(&self) -> bool {

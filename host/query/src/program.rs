@@ -65,6 +65,8 @@ pub(crate) struct Condition {
     pub(crate) join: Option<usize>,
     /// For an optional filter, the position of its argument in [`Select::optional`].
     pub(crate) optional: Option<usize>,
+    /// The steps of the budget that a copy of it takes. It can be far larger than its text.
+    pub(crate) size: usize,
     pub(crate) at: Place,
 }
 

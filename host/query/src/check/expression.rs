@@ -3,7 +3,7 @@
 use hostd_schema::{Type, decimal, encoding};
 
 use super::{Checked, Checker, Purpose};
-use crate::problem::{Place, alternatives};
+use crate::problem::{NODE_STEPS, Place, alternatives};
 use crate::program::{Column, Comparison, Expr, Operator, Set};
 use crate::syntax::{self, Case, Form, Name};
 use crate::value::{Kind, Value};
@@ -178,7 +178,9 @@ impl Checker<'_, '_> {
         tree: &syntax::Expr,
         hint: Option<&Kind>,
     ) -> Checked<Typed> {
-        self.budget.spend(16, tree.at)?;
+        // Literals and the terms of an order keep their text, and `nullif` checks its value twice.
+        self.budget
+            .spend(NODE_STEPS + (tree.at.end - tree.at.start) / 4, tree.at)?;
         if self.depth == DEPTH_MAX {
             return tree.at.fail(format!(
                 "it has more than {DEPTH_MAX} operators inside each other"

@@ -12,7 +12,7 @@ use hostd_schema::{Schema, Type};
 use self::expression::Typed;
 use self::output::Target;
 use crate::declaration::{CURSOR_ARGUMENT, Declaration, Returns};
-use crate::problem::{Budget, Place, Problem, alternatives};
+use crate::problem::{Budget, NODE_STEPS, Place, Problem, alternatives};
 use crate::program::{
     Aggregate, Column, Comparison, Condition, Expr, Function, Grouping, Output, Program, Select,
     Slot, Slots, Term,
@@ -429,6 +429,7 @@ impl Checker<'_, '_> {
         // The planner looks only for comparisons.
         let equals =
             |column, value| Expr::compare(Comparison::Equal, column, Expr::Constant(value));
+        let steps_before = self.budget.left();
         let parts = match self.condition(tree)? {
             column @ Expr::Column(_) => vec![equals(column, Value::TRUE)],
             Expr::Not(column) if matches!(*column, Expr::Column(_)) => {
@@ -439,12 +440,17 @@ impl Checker<'_, '_> {
         };
         for expr in parts {
             if join.is_none() && optional.is_none() {
-                self.scope().present.extend(required_columns(&expr));
+                // An aggregate has a row also if no row meets the condition, and can then show an outer column.
+                let own = required_columns(&expr)
+                    .into_iter()
+                    .filter(|it| select.from.contains(&it.slot));
+                self.scope().present.extend(own);
             }
             select.conditions.push(Condition {
                 expr,
                 join,
                 optional,
+                size: (steps_before - self.budget.left()) / NODE_STEPS,
                 at: tree.at,
             });
         }

@@ -187,14 +187,13 @@ impl Planner<'_> {
         budget: &mut Budget,
     ) -> Result<Candidate, Problem> {
         let table = &self.program.slots[slot].table;
-        let bytes = self
+        let sizes = self
             .conditions
             .iter()
-            .map(|it| self.select.conditions[it.0].at)
-            .map(|at| at.end - at.start);
+            .map(|it| self.select.conditions[it.0].size);
         let steps = 4 + self.conditions.len() + self.select.order.len();
         budget.spend(
-            bytes.sum::<usize>() / 8
+            sizes.sum::<usize>()
                 + steps * table.orders.iter().map(|it| it.parts.len()).sum::<usize>(),
             self.select.at,
         )?;

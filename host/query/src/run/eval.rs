@@ -264,11 +264,7 @@ impl<'q> Run<'q> {
         self.spend(SUBQUERY_FUEL)?;
         let (select, mut values, mut bytes) = (&self.program.selects[number], Vec::new(), 0);
         self.rows(number, env, wanted, &mut |env| {
-            let value = if let Output::Operand(expr) = &select.output {
-                self.eval(expr, env)?
-            } else {
-                Value::Null
-            };
+            let value = self.selected(number, env)?;
             bytes += 32 + value.bytes().len();
             self.fits(bytes)?;
             values.push(value.into_owned());
@@ -280,6 +276,14 @@ impl<'q> Run<'q> {
         }
         self.hold(bytes)?;
         Ok(self.known[number].get_or_init(|| values).into())
+    }
+
+    /// The value of a subquery's row.
+    fn selected<'a>(&'a self, number: usize, env: &'a Env<'a, 'q>) -> Ran<Value<'a>> {
+        match &self.program.selects[number].output {
+            Output::Operand(expr) => self.eval(expr, env),
+            _ => Ok(Value::Null),
+        }
     }
 
     fn sort(&self, values: &mut [Value<'_>]) -> Ran<()> {
@@ -317,16 +321,27 @@ impl<'q> Run<'q> {
         Ok(false)
     }
 
+    /// Copies of the values of expressions. Each may be large, so it must fit before it is made.
+    pub(super) fn copies<'e>(
+        &self,
+        all: impl ExactSizeIterator<Item = &'e Expr>,
+        env: &Env<'_, 'q>,
+    ) -> Ran<Vec<Value<'static>>> {
+        let (mut values, mut bytes) = (Vec::with_capacity(all.len()), 0);
+        for expr in all {
+            let value = self.eval(expr, env)?;
+            bytes += value.bytes().len();
+            self.fits(bytes)?;
+            values.push(value.into_owned());
+        }
+        Ok(values)
+    }
+
     /// The values of a set in their order, each once.
     pub(super) fn set(&self, set: &Set, env: &Env<'_, 'q>) -> Ran<Vec<Value<'static>>> {
         let mut values = Vec::new();
         match set {
-            Set::Values(all) => {
-                values = all
-                    .iter()
-                    .map(|it| Ok(self.eval(it, env)?.into_owned()))
-                    .collect::<Ran<_>>()?;
-            }
+            Set::Values(all) => values = self.copies(all.iter(), env)?,
             Set::Select(number) => values = self.values(*number, env, u64::MAX)?.into_owned(),
             Set::List(list, kind) => {
                 let list = self.eval(list, env)?;
@@ -362,6 +377,18 @@ impl<'q> Run<'q> {
                 Value::Null => return Ok(None),
                 list => self.any_item(list.bytes(), kind, is_equal)?,
             },
+            // A correlated subquery runs for each row, so its values are not worth collecting.
+            Set::Select(number) if !self.program.selects[*number].outer.is_empty() => {
+                self.spend(SUBQUERY_FUEL)?;
+                let mut is_found = false;
+                self.rows(*number, env, u64::MAX, &mut |env| {
+                    self.spend(VALUE_FUEL + value.bytes().len() / 8)?;
+                    is_found |= is_equal(self.selected(*number, env)?);
+                    let is_decided = is_found || value.is_null();
+                    Ok(if is_decided { Flow::Stop } else { Flow::Next })
+                })?;
+                is_found
+            }
             Set::Select(number) => {
                 let values = self.values(*number, env, u64::MAX)?;
                 self.spend(

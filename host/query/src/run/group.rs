@@ -1,5 +1,6 @@
 //! Collects rows into groups, and computes their aggregates.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
@@ -52,7 +53,7 @@ impl<'q> Run<'q> {
                 for expr in &grouping.keys {
                     self.with_value(expr, env, |value| {
                         value.push_tagged(&mut key);
-                        Ok(())
+                        self.fits(key.len())
                     })?;
                 }
                 self.spend(3 * VALUE_FUEL + key.len())?;
@@ -71,7 +72,7 @@ impl<'q> Run<'q> {
                 Some(numbers) => {
                     self.add_total(numbers, join.steps[0].slot, &mut groups[number], env)?;
                 }
-                None => held += self.add_row(grouping, &mut groups[number], env)?,
+                None => self.add_row(grouping, &mut groups[number], env, &mut held)?,
             }
             let has_extreme = is_presorted && !groups[number].aggregates[0].is_null();
             Ok(if has_extreme {
@@ -93,10 +94,16 @@ impl<'q> Run<'q> {
         Ok(())
     }
 
-    /// Returns the bytes that the group holds in addition.
+    /// `held` counts the bytes of all groups.
     #[inline]
-    fn add_row(&self, grouping: &Grouping, group: &mut Group<'q>, env: &Env<'_, 'q>) -> Ran<usize> {
-        let (mut held, seen) = (0, &mut group.seen);
+    fn add_row(
+        &self,
+        grouping: &Grouping,
+        group: &mut Group<'q>,
+        env: &Env<'_, 'q>,
+        held: &mut usize,
+    ) -> Ran<()> {
+        let seen = &mut group.seen;
         self.spend(VALUE_FUEL * grouping.aggregates.len())?;
         for (number, (aggregate, own)) in grouping
             .aggregates
@@ -120,24 +127,37 @@ impl<'q> Run<'q> {
                     if !seen.insert((number, value.borrowed().into_owned())) {
                         return Ok(());
                     }
-                    held += 64 + value.bytes().len();
+                    self.hold(64 + value.bytes().len())?;
+                    *held += 64 + value.bytes().len();
                 }
                 match aggregate.function {
-                    Function::Count => self.add_to(own, &Value::Int(1))?,
-                    Function::Sum => self.add_to(own, value)?,
-                    function if own.is_null() || (*value < *own) == (function == Function::Min) => {
-                        held += value.bytes().len().saturating_sub(own.bytes().len());
-                        *own = value.borrowed().into_owned();
-                    }
-                    _ => {}
+                    Function::Count => self.add_to(own, &Value::Int(1)),
+                    Function::Sum => self.add_to(own, value),
+                    Function::Min => self.keep_extreme(own, value, Ordering::Less, held),
+                    Function::Max => self.keep_extreme(own, value, Ordering::Greater, held),
                 }
-                Ok(())
             })?;
         }
-        if held > 0 {
-            self.hold(held)?;
+        Ok(())
+    }
+
+    fn keep_extreme(
+        &self,
+        own: &mut Value<'static>,
+        value: &Value<'_>,
+        better: Ordering,
+        held: &mut usize,
+    ) -> Ran<()> {
+        let (old, new) = (own.bytes().len(), value.bytes().len());
+        // A join can bring the same large value many times, and pays for reading it only once.
+        self.spend(new / 8)?;
+        if own.is_null() || value.cmp(own) == better {
+            self.release(old);
+            self.hold(new)?;
+            *held = *held + new - old;
+            *own = value.borrowed().into_owned();
         }
-        Ok(held)
+        Ok(())
     }
 
     #[inline]

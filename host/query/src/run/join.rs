@@ -335,6 +335,8 @@ impl<'q> Reader<'_, 'q> {
     /// The first key of the range, and the first behind it. `None` if it is empty.
     fn bounds(&self, prefix: &[u8]) -> Ran<Option<[Vec<u8>; 2]>> {
         let (run, access) = (self.join.run, &self.step.access);
+        // Each bound copies the prefix, also those of a range that turns out to be empty.
+        run.spend((4 + access.bounds.len()) * (prefix.len() / 8))?;
         let parts = self.order.parts[access.keys.len()..]
             .iter()
             .chain(&run.program.slots[self.step.slot].table.orders[0].parts);
@@ -386,6 +388,7 @@ impl<'q> Reader<'_, 'q> {
         ] {
             if let Some(cursor) = cursor {
                 let bound = key(&mut seek.iter().map(|term| &cursor[*term]), is_end);
+                run.spend(8 * (bound.len() - prefix.len()))?;
                 if is_end {
                     end = end.min(bound);
                 } else {

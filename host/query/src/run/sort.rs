@@ -114,11 +114,7 @@ impl<'j, 'q> Sorter<'j, 'q> {
                 Flow::Next
             });
         }
-        let position = select
-            .order
-            .iter()
-            .map(|term| Ok(run.eval(&term.expr, env)?.into_owned()));
-        let position: Position = position.collect::<Ran<_>>()?;
+        let position = run.copies(select.order.iter().map(|term| &term.expr), env)?;
         let aggregates = if select.grouping.is_some() {
             env.aggregates.to_vec()
         } else {

@@ -3,7 +3,7 @@
 use hostd_schema::encoding::cursor;
 use serde_json::{Value, json};
 
-use crate::support::{Data, blog, declare, record, stored, ty};
+use crate::support::{Data, Ran, blog, declare, record, stored, ty};
 
 pub(crate) fn post(id: u32, author: u32) -> Value {
     json!({"id": id, "author": author, "editor": (id == 1).then_some(0), "title": format!("Post {id}"), "tags": [format!("t{}", id % 10)],
@@ -266,6 +266,82 @@ fn fuel_and_memory_end_a_large_query() {
             .unwrap_err(),
         "OutOfFuel"
     );
+}
+
+/// Runs a query over 100 words, with 1 MiB of memory. Its argument `text` has 100 000 bytes.
+fn with_a_long_text(sql: &str, fuel: u64) -> Result<Ran, String> {
+    let document = json!({"tables": [{"name": "words", "row": record("word: text; page: u32; line: u32"), "key": ["word", "page", "line"]}]});
+    let words = (0..100).map(|page| json!({"word": format!("{page:03}"), "page": page, "line": 0}));
+    let mut data = Data::new(&stored(
+        &document,
+        &json!({"words": words.collect::<Vec<_>>()}),
+    ));
+    (data.memory_bytes_max, data.fuel) = (1 << 20, fuel);
+    let query =
+        json!({"sql": sql, "row": "bool", "arguments": record("text: text"), "scans": ["words"]});
+    data.run(
+        &declare(&document, query).unwrap(),
+        &json!({"text": "x".repeat(100_000)}),
+    )
+}
+
+#[test]
+fn copies_of_a_value_must_fit_before_they_are_made() {
+    let copies = |function: &str| {
+        let copy = |number| format!("{function}(case when line <> {number} then :text end)");
+        (1..=100).map(copy).collect::<Vec<_>>().join(", ")
+    };
+    for rest in [
+        format!("where word in ({})", [":text"; 100].join(", ")),
+        format!("order by {}", copies("")),
+        format!("group by {}", copies("")),
+        format!("having coalesce({}) = ''", copies("max")),
+    ] {
+        // Copies that are counted only at the end run out of this fuel.
+        let refusal =
+            with_a_long_text(&format!("select true from words {rest}"), 1_000_000).unwrap_err();
+        assert!(
+            refusal.starts_with("memory_exceeded"),
+            "{}: {refusal}",
+            &rest[..20]
+        );
+    }
+}
+
+#[test]
+fn a_long_value_is_paid_each_time_that_it_is_compared_or_copied() {
+    for sql in [
+        "select max(:text) is null from words",
+        "select true from words where word = :text and page in (select page from words) and line between 2 and 1",
+    ] {
+        let ran = with_a_long_text(sql, u64::MAX).unwrap();
+        assert!(ran.fuel > 100 * 100_000 / 8, "{sql}: {}", ran.fuel);
+    }
+}
+
+#[test]
+fn a_maximum_holds_only_its_present_value() {
+    let sql = "select max(case when page % 2 = 0 then word || :text else word end) is not null from words";
+    assert_eq!(with_a_long_text(sql, u64::MAX).unwrap().json, json!([true]));
+}
+
+#[test]
+fn a_correlated_in_stops_at_its_first_match() {
+    let posts: Vec<_> = (0..300).map(|id| post(id, 0)).collect();
+    let users = json!([{"id": 0, "name": "Ada"}]);
+    let mut data = Data::new(&stored(&blog(), &json!({"users": users, "posts": posts})));
+    for (value, answer, rows_read) in [
+        ("2", json!(true), 4),
+        ("300", json!(false), 301),
+        ("team", Value::Null, 2),
+    ] {
+        let sql = format!(
+            "select {value} in (select id from posts where author = u.id) from users u where id = 0"
+        );
+        let declared = declare(&blog(), json!({"sql": sql, "row": {"option": "bool"}}));
+        let ran = data.run(&declared.unwrap(), &json!({})).unwrap();
+        assert_eq!((ran.json, ran.rows_read), (json!([answer]), rows_read));
+    }
 }
 
 #[test]

@@ -388,6 +388,41 @@ fn a_page_needs_a_cursor_and_a_size_and_shows_no_secret() {
 }
 
 #[test]
+fn a_subquery_does_not_make_an_outer_field_present() {
+    let sql = "select (select coalesce(max(u.id), p.editor) from users u where u.id = p.editor) from posts p where id = 1";
+    let [required, optional] =
+        ["u32", "u32?"].map(|row| declare(&blog(), json!({"sql": sql, "row": ty(row)})));
+    assert!(required.err().unwrap().message.contains("optional"));
+    assert!(optional.is_ok());
+}
+
+#[test]
+fn a_short_text_cannot_grow_into_huge_plans() {
+    let doubled = |text: &str, times| {
+        (0..times).fold(format!("'{text}'"), |inner, _| {
+            format!("nullif({inner}, 'a')")
+        })
+    };
+    let names = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let filters = names
+        .map(|it| format!(" and (:{it} is null or id > :{it})"))
+        .concat();
+    let arguments = record(&names.map(|it| format!("{it}: u32?")).join("; "));
+    let plan = |value: String| {
+        let sql = format!("select id from users where name = {value}{filters}");
+        declare(
+            &blog(),
+            json!({"sql": sql, "row": "u32", "arguments": arguments}),
+        )
+    };
+    assert!(plan(doubled("x", 2)).is_ok());
+    for value in [doubled(&"x".repeat(20_000), 7), doubled("x", 13)] {
+        let problem = plan(value).err().expect("it is refused");
+        assert!(problem.message.contains("too long to plan"), "{problem}");
+    }
+}
+
+#[test]
 fn a_huge_query_is_refused_before_it_holds_up_a_node() {
     let between = (0..20).fold("true".to_owned(), |inner, _| {
         format!("({inner} between false and true)")
