@@ -97,7 +97,7 @@ pub(super) const ROTATING: &[Check] = &[
     check(&planted("planted-5"), PLANTED),
     check(
         &steps::PACKAGE,
-        "Cargo.lock LICENSE-* host/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
+        "Cargo.lock LICENSE-* bench/plugins/loans host/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
     ),
     check(
         &steps::PLUGIN_CRATES,

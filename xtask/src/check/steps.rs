@@ -762,6 +762,8 @@ fn tests(build: Build, targets: &[&str], arguments: &[&str]) -> Result<Outcome> 
 
 /// With the binaries that are built: tuned ones take an hour.
 fn package(build: Build) -> Result<Outcome> {
+    // The benchmark's check runs the rest of the load that tunes them.
+    package::ask_for_reports(&build::quick_directory(), 1)?;
     let files = package::pack_built(&build::quick_directory(), Compression::None)?;
     // If the package cannot be installed here, the test writes the reason there.
     let skipped = tempfile::NamedTempFile::new()?;

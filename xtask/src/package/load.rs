@@ -4,12 +4,12 @@
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use cluster_tests::resp::{Resp, encode};
+use cluster_tests::resp::{Resp, command, encode};
 use cluster_tests::{Artifacts, Cluster};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
-use crate::bench;
+use crate::{bench, plugins};
 
 /// The benchmark's loads: small calls over each protocol, replicated batches, a page of rows, and a whole application with its import.
 /// The compiler optimises code that has not run for size.
@@ -19,6 +19,9 @@ const APPLICATIONS: [&str; 4] = [
     "list --language=rust --clients=1,64",
     "conduit --articles=20000",
 ];
+
+/// The reads of the plugin `loans`, which run the parts of SQL that these applications lack.
+const REPORTS: [&str; 5] = ["branches", "debtors", "months", "reminders", "borrowers"];
 
 /// Keys that are read and written.
 const KEYS: u64 = 100_000;
@@ -56,6 +59,7 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
         }
         cluster.stop()?;
     }
+    ask_for_reports(binaries, 400)?;
     let hostd = format!("--hostd={}", binaries.join("hostd").display());
     for application in APPLICATIONS {
         let arguments = application.split(' ');
@@ -65,6 +69,28 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// Fills the library of the plugin `loans`, and asks for each of its reports so many times.
+pub(crate) fn ask_for_reports(binaries: &Path, times: u32) -> Result<()> {
+    plugins::build_named(&["loans"])?;
+    let directory = tempfile::Builder::new().prefix("hostd-load-").tempdir()?;
+    let artifacts = Artifacts::in_directory(binaries)?;
+    let mut cluster = Cluster::in_directory(directory.path(), artifacts, &["loans"])?;
+    cluster.grow_to(1)?;
+    let mut node = Resp::to(&cluster, cluster.wait_leader()?)?;
+    let parts = (0..100).map(|part| ("fill", part));
+    let reports = (0..times).flat_map(|seed| REPORTS.map(|name| (name, seed)));
+    for (name, number) in parts.chain(reports) {
+        node.send(command(&[format!("loans.{name}"), number.to_string()]))?;
+        let reply = node.reply()?;
+        ensure!(!reply.is_error(), "{name} was refused: {reply}");
+        ensure!(
+            name == "fill" || !reply.items().is_empty(),
+            "{name} has no rows, so it runs too little code"
+        );
+    }
+    cluster.stop()
 }
 
 /// Has clients send requests over the Redis protocol, so many at a time.

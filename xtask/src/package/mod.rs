@@ -18,6 +18,7 @@ use cluster_tests::target_directory;
 
 pub(crate) use self::debian::{Compression, name as debian_name};
 pub(crate) use self::glibc::Glibc;
+pub(crate) use self::load::ask_for_reports;
 pub(crate) use self::tree::{open_to_all, tracked};
 use crate::install::PLUGINS;
 use crate::{plugins, run};
