@@ -54,6 +54,7 @@ mod lookalike;
 mod names;
 mod renewal;
 mod rotation;
+#[cfg(feature = "secret")]
 mod secret;
 mod tls;
 mod validity;
@@ -74,6 +75,7 @@ pub use issued::issued_at;
 pub use lookalike::mistaken_secret;
 pub use names::ServerNames;
 pub use renewal::is_renewal;
+#[cfg(feature = "secret")]
 pub use secret::ClusterSecret;
 pub use validity::Validity;
 pub use verifier::{Expected, Trusted, Verifier, provider};

@@ -100,6 +100,10 @@ pub(super) const ROTATING: &[Check] = &[
         "Cargo.lock LICENSE-* bench/plugins/loans host/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
     ),
     check(
+        &steps::CLIENT_ALONE,
+        "Cargo.lock client/Cargo.toml client/src host/pki host/quic",
+    ),
+    check(
         &steps::PLUGIN_CRATES,
         "guest-sdk/build guest-sdk/testing hostctl/src/plugin hostctl/templates hostctl/tests/plugin* tools/project",
     ),

@@ -648,6 +648,21 @@ pub(super) const PLUGIN_CRATES: Step = Step {
     run: |step, build| tests(build, step.targets, &["--skip", "common_crates"]),
 };
 
+pub(super) const CLIENT_ALONE: Step = Step {
+    name: "client-alone",
+    what: "the Rust client compiles without the features that the rest of the workspace turns on",
+    lane: Lane::Computing,
+    seconds: 50,
+    targets: &[],
+    run: |_, _| {
+        passes(&mut run::cargo(&[
+            "check",
+            "--profile=quick",
+            "--package=hostd-client",
+        ]))
+    },
+};
+
 pub(super) const COMMON_CRATES: Step = Step {
     name: "common-crates",
     what: "popular crates work in a plugin",
