@@ -81,6 +81,8 @@ struct Scope {
     /// The columns that its conditions require to have a value.
     present: BTreeSet<Column>,
     has_group_by: bool,
+    /// The slots that have a required field in `GROUP BY`, so that a group's rows all have their row, or none has.
+    grouped: BTreeSet<usize>,
     /// `None` in the clauses that can have no aggregates.
     aggregates: Option<Vec<Aggregate>>,
     outer: BTreeSet<Column>,
@@ -227,13 +229,19 @@ impl Checker<'_, '_> {
         }
         let mut keys = Vec::new();
         for key in &tree.group_by {
-            let is_column = matches!(&key.form, Form::Column(None, name) if self.has_column(name));
+            let is_column = matches!(&key.form, Form::Column(None, name) if !self.candidates(&select.from, &name.text).is_empty());
             let named = if is_column {
                 key
             } else {
                 self.selected(tree, key)?
             };
-            keys.push((self.varying(named)?, named.at));
+            let typed = self.varying(named, tree, purpose)?;
+            if let Expr::Column(column) = typed.expr
+                && !self.program.field(column).is_optional
+            {
+                self.scope().grouped.insert(column.slot);
+            }
+            keys.push((typed, named.at));
         }
 
         self.scope().aggregates = Some(Vec::new());
@@ -266,7 +274,7 @@ impl Checker<'_, '_> {
         let is_paged = matches!(purpose, Purpose::Result(_, Returns::Page));
         for term in &tree.order_by {
             let named = self.selected(tree, &term.expr)?;
-            let typed = self.varying(named)?;
+            let typed = self.varying(named, tree, purpose)?;
             let has_greatest_nulls =
                 typed.is_nullable && term.nulls_first == Some(term.is_descending);
             select.order.push(Term {
@@ -309,11 +317,22 @@ impl Checker<'_, '_> {
     }
 
     /// A term of `ORDER BY` or `GROUP BY`. It refuses a text or an argument, which SQL does not take as a field's name.
-    fn varying(&mut self, tree: &syntax::Expr) -> Checked<Typed> {
+    fn varying(
+        &mut self,
+        tree: &syntax::Expr,
+        select: &syntax::Select,
+        purpose: Purpose<'_>,
+    ) -> Checked<Typed> {
         if matches!(tree.form, Form::Argument(_) | Form::Text(_)) {
             return tree.at.fail("this is the same for all rows, and names no field; declare a query for each order, or write `case when :sort = 'name' then name end`");
         }
-        self.scalar(tree, None)
+        // The literals of a selected item have the kind of its field, such as an ordered enum.
+        let is_term = |item: &&Item| matches!(item, Item::One(expr, _) if std::ptr::eq(expr, tree));
+        let hint = match (purpose, select.items.iter().find(is_term)) {
+            (Purpose::Result(target, _), Some(item)) => self.kind_filled_by(item, target)?,
+            _ => None,
+        };
+        self.scalar(tree, hint.as_ref())
     }
 
     fn extreme(&self, aggregates: &[Aggregate]) -> Option<Term> {

@@ -102,6 +102,29 @@ impl Checker<'_, '_> {
         self.record((fields, target), &named, &rest, tree.at)
     }
 
+    /// The kind of the field that an item fills, or that of the target if it is no record.
+    pub(super) fn kind_filled_by(
+        &mut self,
+        item: &Item,
+        target: Target<'_>,
+    ) -> Checked<Option<Kind>> {
+        let mut path = item
+            .name()
+            .into_iter()
+            .flat_map(|name| name.text.split('.'));
+        let mut ty = self.schema.without_option(target.ty).0;
+        while let Type::Record(fields) = self.schema.resolve(ty) {
+            self.budget.spend(fields.len(), item.at())?;
+            let names = fields.iter().map(|it| &*it.name);
+            let Some(position) = path.next().and_then(|name| syntax::find(name, names)) else {
+                return Ok(None);
+            };
+            ty = self.schema.without_option(&fields[position].ty).0;
+        }
+        self.budget.spend(size(self.schema, ty), item.at())?;
+        Ok(Some(Kind::of(self.schema, ty)))
+    }
+
     /// Fills each field with the item of its name, or else with the column of its name in one of the slots of `rest`.
     fn record<'t>(
         &mut self,
@@ -244,10 +267,11 @@ impl Checker<'_, '_> {
             ) if !self.has_column(name)
                 && let Ok(slot) = self.slot(name) =>
             {
-                let record = self.joined_record(Some(slot), |checker| {
+                let joined = Some(slot).filter(|slot| self.is_joined_alike(*slot));
+                let record = self.joined_record(joined, |checker| {
                     checker.record((fields, target), &[], &[(slot, *at)], *at)
                 })?;
-                (record, self.can_be_missing(slot), *at)
+                (record, joined.is_some() && self.can_be_missing(slot), *at)
             }
             (Filling::Expr(tree), _) => {
                 self.budget.spend(size(self.schema, target.ty), tree.at)?;
@@ -281,10 +305,18 @@ impl Checker<'_, '_> {
             }
         }
         slots.dedup();
-        Ok(slots
-            .first()
-            .copied()
-            .filter(|slot| slots.len() == 1 && self.can_be_missing(*slot)))
+        Ok(slots.first().copied().filter(|slot| {
+            slots.len() == 1 && self.can_be_missing(*slot) && self.is_joined_alike(*slot)
+        }))
+    }
+
+    /// False if one group can have rows with and without the row of this slot, because the absent keys of both are equal.
+    fn is_joined_alike(&self, slot: usize) -> bool {
+        let mut own = self
+            .scopes
+            .iter()
+            .filter(|scope| scope.from.contains(&slot));
+        own.all(|scope| !scope.has_group_by || scope.grouped.contains(&slot))
     }
 
     /// A record that is absent if the row of a slot is. Inside it, the row is there.

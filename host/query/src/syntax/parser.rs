@@ -23,6 +23,7 @@ const REFUSED: &[(&str, &str)] = &[
     ("with", "write a subquery, or run two queries"),
     ("distinct", "use GROUP BY"),
     ("right full", "swap the tables, and use LEFT JOIN"),
+    ("outer", "write LEFT JOIN"),
     ("cross natural using", "write JOIN … ON"),
     (
         "lateral",

@@ -57,6 +57,40 @@ fn a_record_of_named_columns_is_absent_if_their_left_join_finds_no_row() {
     );
 }
 
+#[test]
+fn a_group_with_and_without_joined_rows_has_its_record() {
+    let row = json!({"record": [{"name": "by", "type": {"option": ty("bio: text?; posts: u32")}}]})
+        .to_string();
+    let groups = |key: &str| {
+        let sql = format!(
+            r#"select e.bio as "by.bio", count(*) as "by.posts"
+            from posts p left join users e on e.id = p.editor where p.author in (0, 1) group by {key}"#
+        );
+        run(&sql, &row).unwrap()
+    };
+    assert_eq!(groups("e.bio"), json!([{"by": {"bio": null, "posts": 3}}]));
+    assert_eq!(
+        groups("e.id"),
+        json!([{"by": null}, {"by": {"bio": null, "posts": 1}}])
+    );
+}
+
+#[test]
+fn an_alias_in_a_term_means_the_selected_item() {
+    let level = json!({"enum": [{"name": "low", "rank": 0}, {"name": "high", "rank": 1}]});
+    let row =
+        json!({"record": [{"name": "level", "type": level}, {"name": "posts", "type": "u32"}]});
+    let sql = "select case when author = 0 then 'high' else 'low' end as level, count(*) as posts
+        from posts where id > 0 group by level order by level";
+    assert_eq!(
+        run(sql, &row.to_string()),
+        Ok(json!([{"level": "low", "posts": 2}, {"level": "high", "posts": 1}]))
+    );
+    // The users have a field `team` too.
+    let sql = "select array(select id / 2 as team from posts where author = u.id group by team) from users u where id = 1";
+    assert_eq!(run(sql, "u32[]"), Ok(json!([[0, 1]])));
+}
+
 /// The generated tables are too small for a scan of the table beside that of an index, and for an offset that passes whole batches.
 #[test]
 fn long_ranges_have_their_own_rows_however_those_lie_in_the_table() {

@@ -388,6 +388,15 @@ fn a_page_needs_a_cursor_and_a_size_and_shows_no_secret() {
 }
 
 #[test]
+fn outer_is_no_alias() {
+    refused(
+        "select title from posts ‹outer› join users u on u.id = author",
+        json!({"row": "text"}),
+        "write LEFT JOIN",
+    );
+}
+
+#[test]
 fn a_subquery_does_not_make_an_outer_field_present() {
     let sql = "select (select coalesce(max(u.id), p.editor) from users u where u.id = p.editor) from posts p where id = 1";
     let [required, optional] =
