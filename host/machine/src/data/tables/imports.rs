@@ -1,7 +1,6 @@
 //! The imports `wit/tables.wit`, `wit/relations.wit` and `wit/queries.wit`: rows, indexes, sequences, references and declared queries.
 
 use std::cell::RefCell;
-use std::ops::Range;
 use std::sync::Arc;
 
 use hostd_protocol::Access::{self, Read, Write};
@@ -66,8 +65,7 @@ pub(crate) fn add_declared_queries(interface: &mut Interface<'_>) -> wasmtime::R
         let task = scope.task.as_deref().ok_or_else(outside)?;
         let query = queries.by_id(id);
         let query = query.ok_or_else(|| trapped("the plugin used a query that its schema does not list; add it to the plugin's `queries`"))?;
-        let (follows_deletion, premature) = (scratch.premature.has_deletion(), RefCell::new(&mut scratch.premature));
-        let on_read = |keys: Range<&[u8]>| premature.borrow_mut().note(keys.start.into()..keys.end.into());
+        let (follows_deletion, on_read) = (scratch.premature.has_deletion(), scratch.premature.declared_query());
         let memory = RefCell::new(Charge::default());
         let state = hostd_query::State {
             layers: &task.layers,
@@ -83,6 +81,7 @@ pub(crate) fn add_declared_queries(interface: &mut Interface<'_>) -> wasmtime::R
             page_bytes_max: task.limits.reply_bytes_max as usize / 8,
         };
         let result = query.run(&scope.buffer, &state, &mut usage);
+        drop(on_read);
         scratch.rows_read += usage.rows_read;
         store.set_fuel_left(usage.fuel);
         Ok((result.map_err(|stop| ends_command(stop.into()))?,))

@@ -1,5 +1,6 @@
 //! Finds a query that has run between a deletion and its cascade, and so has seen rows that the cascade removes.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -51,7 +52,18 @@ impl Premature {
         !self.deleted.is_empty()
     }
 
-    pub(super) fn note(&mut self, keys: Range<Vec<u8>>) {
+    /// Takes the ranges of one declared query. Only its first ones count, or the look-ups of a join would displace its outer range.
+    pub(super) fn declared_query(&mut self) -> impl Fn(Range<&[u8]>) {
+        let (last, premature) = (self.next + QUERIES_MAX / 2, RefCell::new(self));
+        move |keys| {
+            let mut premature = premature.borrow_mut();
+            if premature.next < last {
+                premature.note(keys.start.into()..keys.end.into());
+            }
+        }
+    }
+
+    fn note(&mut self, keys: Range<Vec<u8>>) {
         if self.queries.len() == QUERIES_MAX {
             self.queries.pop_front();
         }

@@ -93,6 +93,10 @@ impl Tables<'_> {
                 let stored = self.layers.get_for_update(self.writes, &key, true)?;
                 let bytes = stored.as_ref().map_or(0, |it| it.len());
                 spend(&mut self.fuel, 2 * (KEY_FUEL + key.len()) + bytes)?;
+                // A declared query notes the totals that it reads, and not the rows behind them.
+                if scratch.notes_writes {
+                    scratch.premature.note_removal(&key);
+                }
                 self.writes.insert(key, changed(stored.as_deref(), &delta));
             }
         }
