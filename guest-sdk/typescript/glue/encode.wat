@@ -143,9 +143,9 @@
   (i32.load offset=12 (i32.add (local.get $plan)
     (i32.shl (i32.rem_u (local.get $index) (i32.load offset=4 (local.get $plan))) (i32.const 2)))))
 
-;; A proxy may be the result of a declared query, which `unwrapResult` of src/query.ts gives as bytes or as a plain value.
+;; A proxy may be a query's result, which `unwrapResult` of src/query.ts unwraps. Only a reply may have its bytes, with their removed fields.
 (func $encode-result (param $plan i32) (param $value i64) (result i32)
-  (if (i32.eqz (select (global.get $dispatch) (i32.const 0) (call $JS_IsProxy (local.get $value)))) (then (return (i32.const 0))))
+  (if (i32.eqz (i32.and (global.get $is-reply) (call $JS_IsProxy (local.get $value)))) (then (return (i32.const 0))))
   (i64.store (global.get $returned) (i64.extend_i32_u (local.get $plan)))
   (i64.store offset=8 (global.get $returned) (local.get $value))
   (if (i32.eqz (call $is-bytes (local.tee $value (call $JS_Call

@@ -4,6 +4,8 @@
 mod model;
 #[path = "sdks/probes.rs"]
 mod probes;
+#[path = "sdks/removed_field.rs"]
+mod removed_field;
 #[path = "sdks/steps.rs"]
 mod steps;
 mod support;
