@@ -46,7 +46,7 @@ struct Loan {
 }
 
 #[derive(Record)]
-struct Fines {
+struct Account {
     name: String,
     loans: u32,
     renewals: u32,
@@ -54,7 +54,7 @@ struct Fines {
 }
 
 #[derive(Record)]
-struct Month {
+struct Summary {
     month: Date,
     members: u32,
     mean: Decimal<2>,
@@ -80,20 +80,20 @@ struct Borrower {
     "select branch as name, count(*) as loans, sum(renewals) as renewals, sum(fine) as fines from loans
     where due between :from and :to and medium = 'book' group by branch order by fines desc"
 )]
-fn branches(view: &View, from: Date, to: Date) -> Encoded<Vec<Fines>>;
+fn branches(view: &View, from: Date, to: Date) -> Encoded<Vec<Account>>;
 
 #[hostd_sdk::query(
     "select m.name, count(*) as loans, sum(l.renewals) as renewals, sum(l.fine * 2) as fines
     from members m join loans l on l.member = m.id where m.town = :town
     group by m.id, m.name having count(*) > 1 order by fines desc limit 10"
 )]
-fn debtors(view: &View, town: String) -> Encoded<Vec<Fines>>;
+fn debtors(view: &View, town: String) -> Encoded<Vec<Account>>;
 
 #[hostd_sdk::query(
     "select date_trunc('month', due) as month, count(distinct member) as members, round(avg(fine), 2) as mean, max(returned) as last
     from loans where due >= :from and due < :to group by date_trunc('month', due)"
 )]
-fn months(view: &View, from: Date, to: Date) -> Encoded<Vec<Month>>;
+fn months(view: &View, from: Date, to: Date) -> Encoded<Vec<Summary>>;
 
 #[hostd_sdk::query(
     "select l.*, m as member from loans l join members m on m.id = l.member
@@ -163,20 +163,20 @@ impl Loans {
 
     /// The fines of each branch, in 60 days.
     #[read]
-    fn branches(view: &View, seed: u32) -> Encoded<Vec<Fines>> {
+    fn branches(view: &View, seed: u32) -> Encoded<Vec<Account>> {
         let (from, to) = period(seed, 60);
         branches(view, from, to)
     }
 
     /// The members of a town who owe the most.
     #[read]
-    fn debtors(view: &View, seed: u32) -> Encoded<Vec<Fines>> {
+    fn debtors(view: &View, seed: u32) -> Encoded<Vec<Account>> {
         debtors(view, town(seed))
     }
 
     /// The figures of each month, in 40 days.
     #[read]
-    fn months(view: &View, seed: u32) -> Encoded<Vec<Month>> {
+    fn months(view: &View, seed: u32) -> Encoded<Vec<Summary>> {
         let (from, to) = period(seed, 40);
         months(view, from, to)
     }
