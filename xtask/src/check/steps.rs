@@ -652,7 +652,7 @@ pub(super) const CLIENT_ALONE: Step = Step {
     name: "client-alone",
     what: "the Rust client compiles without the features that the rest of the workspace turns on",
     lane: Lane::Computing,
-    seconds: 50,
+    seconds: 100,
     targets: &[],
     run: |_, _| {
         passes(&mut run::cargo(&[
