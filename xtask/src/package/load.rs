@@ -71,7 +71,7 @@ pub(super) fn run(binaries: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Fills the library of the plugin `loans`, and asks for each of its reports so many times.
+/// Fills the library of the plugin `loans`, and runs each of its reports `times` times.
 pub(crate) fn ask_for_reports(binaries: &Path, times: u32) -> Result<()> {
     plugins::build_named(&["loans"])?;
     let directory = tempfile::Builder::new().prefix("hostd-load-").tempdir()?;

@@ -113,7 +113,7 @@ fn day(number: u32) -> Date {
     Date::from_unix_days(20_000 + number as i32).expect("the year is near 2025")
 }
 
-/// The first and the last of so many days, which begin on any day that has loans.
+/// The start and end of a period of `days` days. The seed chooses its start among the days that have loans.
 fn period(seed: u32, days: u32) -> (Date, Date) {
     (day(seed % DAYS), day(seed % DAYS + days))
 }
