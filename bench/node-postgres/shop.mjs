@@ -12,6 +12,18 @@ const card = ({ id, names, description, attributes, price, maker, name }) => {
   return { id, names, description, attributes, price, maker: { id: maker, name } };
 };
 
+/** @type {(rows: Row[]) => object[]} */
+const mostSimilar = (rows) => {
+  const product = rows.find((row) => row.chosen);
+  if (!product) return [];
+  /** @type {(word: string) => boolean} */
+  const isShared = (word) => product.words.includes(word);
+  const scored = rows
+    .filter((row) => !row.chosen)
+    .map((other) => ({ id: other.id, score: 2 * other.words.filter(isShared).length + Number(other.maker === product.maker) }));
+  return scored.sort((a, b) => b.score - a.score || a.id - b.id).slice(0, 5);
+};
+
 /** @type {Record<string, { text: string, parameters: string[], show: (rows: Row[]) => unknown }>} */
 const PAGES = {
   catalogue: {
@@ -29,6 +41,12 @@ const PAGES = {
       WHERE day >= $1 AND day < $2 AND status <> 'cancelled' GROUP BY region ORDER BY revenue DESC`,
     parameters: ["from", "to"],
     show: (rows) => rows,
+  },
+  similar: {
+    text: `SELECT id, maker, words, id = $1 AS chosen FROM products
+      WHERE category = (SELECT category FROM products WHERE id = $1) AND (stock > 0 OR id = $1)`,
+    parameters: ["id"],
+    show: mostSimilar,
   },
 };
 

@@ -233,7 +233,7 @@ pub(crate) enum Scenario {
     Conduit,
     /// A page of 20 articles with authors and counts, in each language; beside Node.js with PostgreSQL, and PocketBase
     List,
-    /// A filtered catalogue, a sorted search and a grouped report, in TypeScript; beside Node.js with PostgreSQL
+    /// A filtered catalogue, a sorted search, a grouped report and a page that computes, in TypeScript; beside Node.js with PostgreSQL
     Shop,
     /// Transfers between accounts: as a plugin, in Redis's Lua, in PL/pgSQL, behind Node.js and on every --peer
     Transfer,

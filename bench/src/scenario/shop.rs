@@ -1,4 +1,4 @@
-//! Three pages of a shop that filter, sort and add up many rows: in TypeScript, and on Node.js with PostgreSQL.
+//! Four pages of a shop that filter, sort, add up and score many rows: in TypeScript, and on Node.js with PostgreSQL.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -160,7 +160,7 @@ pub(crate) async fn run(
         DAYS * ORDERS_A_DAY,
         PERIOD * ORDERS_A_DAY
     ));
-    let pages: [(&str, Workload<'_>); 3] = [
+    let pages: [(&str, Workload<'_>); 4] = [
         ("Catalogue", &|random| {
             Request::get(format!(
                 "/catalogue?category={}&most={}",
@@ -182,6 +182,9 @@ pub(crate) async fn run(
                 day(first),
                 day(first + PERIOD)
             ))
+        }),
+        ("Similar products", &|random| {
+            Request::get(format!("/similar?id={}", random.below(PRODUCTS)))
         }),
     ];
     for (title, workload) in pages {

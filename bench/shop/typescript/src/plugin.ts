@@ -1,4 +1,4 @@
-// Three pages of a shop, written as a new user would. PostgreSQL has the same indexes, and neither side keeps sums.
+// Four pages of a shop, written as a new user would. PostgreSQL has the same indexes, and neither side keeps sums.
 
 import { plugin, query, read, rowQuery, t, table } from "@hostd/sdk";
 import Big from "big.js";
@@ -48,13 +48,37 @@ const revenue = query({
     where day >= :from and day < :to and status <> 'cancelled' group by region order by revenue desc`,
 });
 
+const Candidate = t.record("Candidate", { id: t.u32, maker: t.u32, words: t.list(t.text) });
+const candidates = query({
+  args: { id: t.u32, category: t.u32 },
+  row: Candidate,
+  sql: "select id, maker, words from products where category = :category and stock > 0 and id <> :id",
+});
+
+// This page computes in the plugin, so each of its rows passes through the interpreter.
+const similar = read({
+  route: "GET /similar",
+  args: { id: t.u32 },
+  reply: t.list(t.record("Similar", { id: t.u32, score: t.u32 })),
+  run(view, { id }) {
+    const product = view.table(products).get(id);
+    if (!product) return [];
+    const scored = view.query(candidates, { id, category: product.category }).map((other) => ({
+      id: other.id,
+      score: 2 * other.words.filter((word) => product.words.includes(word)).length + Number(other.maker === product.maker),
+    }));
+    return scored.sort((a, b) => b.score - a.score || a.id - b.id).slice(0, 5);
+  },
+});
+
 export default plugin({
   strict: true,
   tables: [makers, products, orders],
-  queries: { catalogue, search, revenue },
+  queries: { catalogue, search, revenue, candidates },
   commands: {
     catalogue: read({ route: "GET /catalogue", args: inCategory, reply: t.list(Card), run: (view, args) => view.query(catalogue, args) }),
     search: read({ route: "GET /search", args: withWord, reply: Found, run: (view, args) => view.query(search, args)! }),
     revenue: read({ route: "GET /revenue", args: period, reply: t.list(Group), run: (view, args) => view.query(revenue, args) }),
+    similar,
   },
 });
