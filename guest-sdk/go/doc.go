@@ -1,4 +1,4 @@
-// Package hostd is the SDK for plugins of hostd in Go. It needs Go 1.24 or later.
+// Package hostd is the SDK for plugins of hostd in Go.
 //
 // A plugin is a package main that declares its tables, commands and jobs while it is initialized. Its function main never
 // runs. `hostctl plugin build` makes a WebAssembly component of it, which every node of a cluster runs on the same log.

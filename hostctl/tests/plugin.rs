@@ -523,8 +523,8 @@ fn plugins_share_code_in_a_go_workspace() {
         return;
     }
     let author = Author::new();
-    author.write("made/go.work", "go 1.24\n\nuse ./rules\n");
-    author.write("made/rules/go.mod", "module shop/rules\n\ngo 1.24\n");
+    author.write("made/go.work", "go 1.27\n\nuse ./rules\n");
+    author.write("made/rules/go.mod", "module shop/rules\n\ngo 1.27\n");
     author.write("made/rules/rules.go", r#"package rules; import hostd "hostd.local/sdk"; func Refuse(string) error { return hostd.NewError("shared", "from shared code") }"#);
     author.two_plugins("go", "hostd-sdk-go");
     let source = "made/plugins/votes/main.go";

@@ -1,6 +1,6 @@
 module plugins.local/helpdesk
 
-go 1.24
+go 1.27
 
 require hostd.local/sdk v0.0.0
 

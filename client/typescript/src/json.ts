@@ -62,7 +62,7 @@ function invalid(message: string): Error {
 /** Parses an array or object. Integers that a `number` would round become `bigint`. */
 export function decode(text: string): unknown {
   if (!LONG_NUMBER.test(text)) return JSON.parse(text);
-  // A reviver cannot see the source in Node.js 20, so long integers pass the parser as strings with a unique mark.
+  // A reviver cannot see the source in every browser, so long integers pass the parser as strings with a unique mark.
   let mark: string;
   do mark = `bigint${Math.random()}:`;
   while (text.includes(mark));

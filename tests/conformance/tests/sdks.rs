@@ -560,8 +560,8 @@ fn values_pass_on_both_sides_of_the_shared_buffers_size(sdk: Sdk) -> Result<()> 
 fn share_message(sdk: Sdk, workspace: &Path) -> Result<PathBuf> {
     let (before, import, files) = if sdk.name == GO.name {
         let files = [
-            ("go.work", "go 1.24\nuse ./go\nuse ./shared\n"),
-            ("shared/go.mod", "module plugins.local/shared\ngo 1.24\n"),
+            ("go.work", "go 1.27\nuse ./go\nuse ./shared\n"),
+            ("shared/go.mod", "module plugins.local/shared\ngo 1.27\n"),
             (
                 "shared/text.go",
                 "package shared\nconst Text = \"nobody visited\"\n",

@@ -97,9 +97,7 @@ test("each value that the types declare exists, or its use fails by name", () =>
   assert.ok(declared.length > 1500 && outcomes.length === declared.length, `${declared.length} values: ${outcomes[0]}`);
   const wrong = declared.flatMap(({ code, canBeAbsent }, at) => {
     const [plugin, node] = [outcomes[at], attempt(generated.declared[at])];
-    // Node.js 20 lacks a part of ECMAScript 2024.
-    const isNew = /^(undefined|throws TypeError)$/.test(node) && !canBeAbsent && !/^(undefined|throws)/.test(String(plugin));
-    const isRight = plugin === "refused" || isNew || (plugin === node && (plugin !== "undefined" || canBeAbsent));
+    const isRight = plugin === "refused" || (plugin === node && (plugin !== "undefined" || canBeAbsent));
     return isRight ? [] : [`${code}: ${plugin}, and ${node} in Node.js`];
   });
   assert.deepEqual(wrong, []);
@@ -145,25 +143,6 @@ function assertNone(differences) {
   assert.ok(differences.length === 0, `${differences.length} of ${programs.length} differ\n\n${shortest.join("\n\n")}`);
 }
 
-/** Gives Node.js 20 the functions of ECMAScript 2024 that the programs use, for those arguments. */
-function completeNode() {
-  /** @type {(items: unknown[], keyOf: (item: unknown) => unknown) => Map<unknown, unknown[]>} */
-  const groupBy = (items, keyOf) => {
-    const groups = new Map();
-    for (const item of items) groups.set(keyOf(item), [...(groups.get(keyOf(item)) ?? []), item]);
-    return groups;
-  };
-  Object.assign(Map, { groupBy });
-  Object.assign(Object, { groupBy: (/** @type {unknown[]} */ items) => Object.fromEntries(groupBy(items, String)) });
-  /** @this {ArrayBuffer} @param {number} length */
-  function transfer(length) {
-    const moved = new Uint8Array(length);
-    moved.set(new Uint8Array(this).subarray(0, length));
-    return moved.buffer;
-  }
-  Object.assign(ArrayBuffer.prototype, { transfer });
-}
-
 /** What the SDK must read back: the same values, unless a string cannot be UTF-8. */
 function modelOfStorage() {
   const text = (/** @type {string} */ value) => {
@@ -188,7 +167,6 @@ function modelOfStorage() {
 }
 
 test("generated programs give the values that they give in Node.js", () => {
-  if (!("groupBy" in Map)) completeNode();
   const differences = programs.flatMap(({ steps, input }, at) => {
     const [described, text, bytes, big, list] = run(generated.programs[at], { ...input, bytes: input.bytes.slice() }, modelOfStorage());
     const node = [...described, text, bytes, `${big}`, ...list.map(String)].map(asBytes);

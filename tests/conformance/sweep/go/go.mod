@@ -1,10 +1,10 @@
 module plugins.local/sweep
 
-go 1.24
+go 1.27
 
 require (
 	github.com/google/uuid v1.6.0
-	github.com/shopspring/decimal v1.4.0
+	github.com/shopspring/decimal v1.6.0
 	hostd.local/sdk v0.0.0
 )
 

@@ -49,7 +49,7 @@ fn a_generated_step_in_go_converts_every_type() -> Result<()> {
     let project = Project {
         language: "go",
         source: "main.go",
-        prepare: "go get github.com/shopspring/decimal@v1.4.0",
+        prepare: "go get github.com/shopspring/decimal@v1.6.0",
         prices: ["string", "uint32"],
         gaps: [
             "uint32(decimal.RequireFromString(row.Price).IntPart()) + row.Shops.Fee",
