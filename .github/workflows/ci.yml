@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: ${{ (github.event_name == 'push' || github.event_name == 'pull_request') && 90 || 360 }}
     container:
       # The oldest supported Rust. Newer ones run in the job `newest`.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests make network namespaces, mount small disks, and boot systemd.
       options: --privileged
     steps:
@@ -33,11 +33,18 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - uses: actions/setup-go@v7
         with:
           go-version-file: bench/pocketbase/go.mod
           cache: false
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       # Tools that Debian lacks, and an old glibc, come from conda-forge.
       - uses: mamba-org/setup-micromamba@v3
         with:
@@ -51,8 +58,6 @@ jobs:
           path: ~/.cache/hostd-ci
           key: &cache-key hostd-ci-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: hostd-ci-
-      # For the manual's plugin without an SDK. Its test is skipped without this download.
-      - run: rustup target add wasm32-wasip2
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -43,7 +43,7 @@ jobs:
     timeout-minutes: 300
     container:
       # On a newer system, the programs would need a newer glibc than install.md promises.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # packaging/test boots systemd.
       options: --privileged
     steps:
@@ -58,7 +58,7 @@ jobs:
       - &node
         uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: cargo xtask package
       - run: cargo xtask release try target/package/*.tar.gz target/package/*.deb
       - run: |
@@ -119,7 +119,7 @@ jobs:
       - *node
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version: "3.15"
       - uses: actions/download-artifact@v8
         with:
           name: part-linux-x86_64

@@ -16,7 +16,7 @@ pub(crate) fn run(name: &str, plugins: &[&str]) -> Result<()> {
         npm
     };
     run::run(&mut npm(&["ci", "--no-audit", "--no-fund"]))
-        .context("this example needs Node.js 20 or later with npm: https://nodejs.org")?;
+        .context("this example needs Node.js 26 or later with npm: https://nodejs.org")?;
     if let Some(mut cargo) = build::Build::Incremental.only_programs() {
         run::run(&mut cargo)?;
     }

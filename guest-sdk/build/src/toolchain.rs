@@ -103,7 +103,12 @@ impl Toolchain {
         match self {
             Toolchain::Rustup => &[],
             // Without backtraces, which a plugin cannot print, std compiles in three quarters of the time.
-            Toolchain::Debian => &["-Zbuild-std=std,panic_abort", "-Zbuild-std-features="],
+            // Debian's compiler is older than the workspace requires. The check `debian` shows that plugins need no newer one.
+            Toolchain::Debian => &[
+                "-Zbuild-std=std,panic_abort",
+                "-Zbuild-std-features=",
+                "--ignore-rust-version",
+            ],
         }
     }
 

@@ -68,8 +68,7 @@ impl<T: Serialize + DeserializeOwned> StateValue for Serde<T> {
 impl<T: Serialize + ?Sized> Serde<&T> {
     /// As [`EncodeValue::encode_value`].
     pub fn encode_value(&self, out: &mut Vec<u8>) {
-        let taken = core::mem::take(out);
-        *out = postcard::to_extend(self.0, taken).expect("the value can be serialized");
+        postcard::to_extend(self.0, out).expect("the value can be serialized");
     }
 
     /// As [`EncodeValue::to_stored`].
@@ -110,7 +109,7 @@ impl<T: Serialize + DeserializeOwned> StateValue for Json<T> {
 
 /// The value in postcard's encoding, if that gives it back.
 fn to_postcard<T: Serialize + DeserializeOwned>(value: &T) -> Option<Vec<u8>> {
-    let bytes = postcard::to_stdvec(value).ok()?;
+    let bytes = postcard::to_vec(value).ok()?;
     let (read, []) = postcard::take_from_bytes::<T>(&bytes).ok()? else {
         return None;
     };
@@ -129,8 +128,12 @@ fn to_postcard<T: Serialize + DeserializeOwned>(value: &T) -> Option<Vec<u8>> {
 
 /// Whether postcard fails on these bytes whatever follows them.
 fn postcard_refuses<T: DeserializeOwned>(bytes: &[u8]) -> bool {
-    postcard::take_from_bytes::<T>(bytes)
-        .is_err_and(|error| error != postcard::Error::DeserializeUnexpectedEnd)
+    postcard::take_from_bytes::<T>(bytes).is_err_and(|error| {
+        !matches!(
+            error,
+            postcard::DeserializerError::Decode(postcard::DecodeError::Pop(_))
+        )
+    })
 }
 
 /// The value as JSON. Panics unless that gives it back.
@@ -204,7 +207,7 @@ fn json_digest<T: Serialize>(value: &T) -> Option<Digest> {
 }
 
 fn postcard_digest<T: Serialize>(value: &T) -> Option<Digest> {
-    Some(Digest::of(&postcard::to_stdvec(value).ok()?))
+    Some(Digest::of(&postcard::to_vec(value).ok()?))
 }
 
 #[cfg(test)]
@@ -232,7 +235,7 @@ mod tests {
     }
 
     fn check_postcard<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T) {
-        let bytes = postcard::to_stdvec(&value).unwrap();
+        let bytes = postcard::to_vec(&value).unwrap();
         assert_eq!(Serde(&value).to_stored(), bytes);
         let value = Serde(value);
         assert_eq!(value.to_stored(), bytes);

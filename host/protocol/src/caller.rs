@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::ByteBuf;
 
 use crate::cluster_version::VERSION_TYPED_CALLERS;
-use crate::codec;
+use crate::codec::{self, PostcardError};
 use crate::compat::principal as text;
 use crate::principal::{Claims, can_have_claims};
 
@@ -76,12 +76,13 @@ impl Principal {
         )
     }
 
-    pub(crate) fn decode(bytes: Vec<u8>) -> postcard::Result<Self> {
+    pub(crate) fn decode(bytes: Vec<u8>) -> Result<Self, PostcardError> {
         let form = match &bytes[..] {
             [TYPED, fields @ ..] => codec::decode(fields).map(Form::Typed).ok(),
             _ => String::from_utf8(bytes).map(Form::Text).ok(),
         };
-        form.map(Self).ok_or(postcard::Error::SerdeDeCustom)
+        form.map(Self)
+            .ok_or_else(|| PostcardError::custom("not a caller"))
     }
 
     /// The common name of its certificate, the name of a user, or that of an end user or a webhook.

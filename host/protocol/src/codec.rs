@@ -4,7 +4,9 @@
 //! A frame is a little-endian `u32` payload length, then the payload. A reader checks the length
 //! against its limit before it allocates.
 
-use postcard::ser_flavors::Flavor;
+use std::convert::Infallible;
+
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
@@ -20,8 +22,8 @@ pub const FRAME_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum DecodeError {
     /// The bytes are not an encoding of the expected type.
-    #[error("malformed message: {0}")]
-    Malformed(#[from] postcard::Error),
+    #[error("malformed message: {}", cause(.0))]
+    Malformed(PostcardError),
     /// The bytes are not a [tagged](crate::tagged) encoding of the expected type.
     #[error("malformed report: {0}")]
     MalformedReport(String),
@@ -43,7 +45,26 @@ pub enum DecodeError {
 /// # Panics
 /// Never for the types of this crate: postcard fails only on sequences of unknown length.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("protocol types have a postcard encoding")
+    postcard::to_vec(value).expect("protocol types have a postcard encoding")
+}
+
+/// Why postcard cannot decode a slice.
+pub type PostcardError = DeserializerError<UnexpectedEnd, Infallible>;
+
+// Not `#[from]`, which would make it the source, and so show its text.
+impl From<PostcardError> for DecodeError {
+    fn from(error: PostcardError) -> Self {
+        Self::Malformed(error)
+    }
+}
+
+/// The error in words. postcard's own text is the name of a variant, such as `Pop`.
+pub fn cause(error: &PostcardError) -> &'static str {
+    match error {
+        DeserializerError::Decode(postcard::DecodeError::Pop(_)) => "it ends too early",
+        DeserializerError::Decode(postcard::DecodeError::BadUtf8) => "a text is not UTF-8",
+        _ => "a value does not fit its type",
+    }
 }
 
 /// Encodes a value after what a buffer has.
@@ -51,8 +72,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 /// # Panics
 /// As [`encode`].
 pub fn append<T: Serialize + ?Sized>(value: &T, buffer: Vec<u8>) -> Vec<u8> {
-    postcard::serialize_with_flavor(value, Appended(buffer))
-        .expect("protocol types have a postcard encoding")
+    postcard::serialize_with_flavor(value, buffer).expect("protocol types have a postcard encoding")
 }
 
 /// Decodes a value that must fill `bytes` exactly.
@@ -97,27 +117,6 @@ pub fn encode_frame<T: Serialize>(value: &T, buffer: &mut Vec<u8>) {
     let length =
         u32::try_from(buffer.len() - start - FRAME_HEADER_BYTES).expect("frames are below 4 GiB");
     buffer[start..start + FRAME_HEADER_BYTES].copy_from_slice(&length.to_le_bytes());
-}
-
-/// Where a value is encoded after what is there. postcard's own flavor for this copies byte by byte.
-struct Appended(Vec<u8>);
-
-impl Flavor for Appended {
-    type Output = Vec<u8>;
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
-    }
 }
 
 /// Finds the first complete frame in `buffer`: `Ok(None)` while more bytes are needed, else the

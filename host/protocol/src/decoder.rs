@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_bytes::ByteBuf;
 
 use crate::caller::{Form, Principal};
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, DecodeError, PostcardError};
 use crate::encoded::BATCH;
 use crate::entry::{Batch, Command, Entry};
 
@@ -103,7 +103,7 @@ impl Buffers {
     }
 
     /// Decodes the fields of a call. Returns it, and the bytes after it.
-    fn decode(mut self, fields: &[u8]) -> postcard::Result<(Command, &[u8])> {
+    fn decode(mut self, fields: &[u8]) -> Result<(Command, &[u8]), PostcardError> {
         let mut input = Input::from_bytes(fields);
         let caller = next(&mut input)?;
         let principal = match set_text(&mut self.principal, caller) {
@@ -135,14 +135,14 @@ impl Buffers {
     }
 }
 
-fn next<'a, T: Deserialize<'a>>(input: &mut Input<'a>) -> postcard::Result<T> {
+fn next<'a, T: Deserialize<'a>>(input: &mut Input<'a>) -> Result<T, PostcardError> {
     T::deserialize(input)
 }
 
 /// Most names repeat, and then need no validation.
-fn set_text(text: &mut String, bytes: &[u8]) -> postcard::Result<()> {
+fn set_text(text: &mut String, bytes: &[u8]) -> Result<(), PostcardError> {
     if text.as_bytes() != bytes {
-        let valid = str::from_utf8(bytes).map_err(|_| postcard::Error::DeserializeBadUtf8)?;
+        let valid = str::from_utf8(bytes).map_err(|_| postcard::DecodeError::BadUtf8)?;
         valid.clone_into(text);
     }
     Ok(())

@@ -39,7 +39,7 @@ impl Distribution {
     pub fn observe_many(&self, took: Duration, count: u64) {
         let parts = took.as_nanos().div_ceil(FIRST_BOUND.as_nanos()).max(1);
         // The bucket is the logarithm, rounded up.
-        let bucket = (u128::BITS - (parts - 1).leading_zeros()) as usize;
+        let bucket = (parts - 1).bit_width() as usize;
         self.buckets[bucket.min(BUCKETS)].fetch_add(count, Ordering::Relaxed);
         self.nanos.fetch_add(
             (took.as_nanos() as u64).wrapping_mul(count),

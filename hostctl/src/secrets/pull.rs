@@ -166,7 +166,7 @@ impl Supervisor for Printer {
     }
 
     fn failed(&self, error: DataError) {
-        Exit::from(error).report();
+        let _ = Exit::from(error).report();
     }
 
     fn warn(&self, message: &str) {

@@ -38,25 +38,30 @@ tools! {
         "apt-get install clang-19 lld-19 wasi-libc";
     CLIPPY: "clippy", "cargo clippy --version", "rustup component add clippy";
     CURL: "curl", "command -v curl", "apt-get install curl";
+    DEBIAN_RUST: "Debian's Rust compiler",
+        "test -x /usr/bin/cargo && test -d /usr/lib/rustlib/src/rust && command -v wasm-ld-19",
+        "apt-get install rustc-web cargo-web rust-web-src lld-19";
     DPKG: "dpkg-deb", "command -v dpkg-deb", "apt-get install dpkg";
-    GO: "Go 1.24 or later", "go list weak", "see https://go.dev/dl";
+    GO: "Go 1.27 or later", "go list uuid", "see https://go.dev/dl";
     HAPROXY: "haproxy", "PATH=$PATH:/usr/sbin; command -v haproxy", "apt-get install haproxy";
     IP: "ip or iptables", "command -v ip && command -v iptables", "apt-get install iproute2 iptables";
-    JAVA: "Java with Maven", "javac -version && command -v mvn", "apt-get install default-jdk-headless maven";
+    JAVA: "Java 25 or later with Maven", "javac --release 25 -version && command -v mvn", "see https://adoptium.net, and apt-get install maven";
     KUBERNETES: "Kubernetes with etcd, Helm and Compose",
         "for it in kube-apiserver kubectl etcd helm docker-compose ip openssl pgrep python3; do command -v $it || exit; done",
         "micromamba install -c conda-forge kubernetes-server kubernetes-client etcd kubernetes-helm docker-compose";
     MICROMAMBA: "micromamba", "command -v micromamba", "see https://mamba.readthedocs.io";
     NGINX: "nginx", "PATH=$PATH:/usr/sbin; command -v nginx", "apt-get install nginx";
-    NODE: "Node.js 20 or later with npm",
-        "node -e 'process.exit(+(parseInt(process.versions.node) < 20))' && command -v npm",
+    NODE: "Node.js 26 or later with npm",
+        "node -e 'process.exit(+(parseInt(process.versions.node) < 26))' && command -v npm",
         "see https://nodejs.org";
     OLD_GLIBC: "glibc 2.34 to 2.36, with which releases are linked", "getconf GNU_LIBC_VERSION | grep ' 2.3[4-6]$'", "use Debian 12";
     OPENSSL: "openssl", "command -v openssl", "apt-get install openssl";
     PGBOUNCER: "PgBouncer", "PATH=$PATH:/usr/sbin; command -v pgbouncer", "apt-get install pgbouncer";
     POSTGRESQL: "PostgreSQL", "command -v initdb || ls /usr/lib/postgresql/*/bin/initdb", "apt-get install postgresql";
     PRLIMIT: "prlimit", "command -v prlimit", "apt-get install util-linux";
-    PYTHON: "Python 3 with venv", "python3 -c 'import ensurepip'", "apt-get install python3-venv";
+    PYTHON: "Python 3.15 or later with venv",
+        "python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 15))'",
+        "see https://www.python.org/downloads";
     REDIS_CLI: "redis-cli", "command -v redis-cli && command -v redis-benchmark", "apt-get install redis-tools";
     REDIS_SERVER: "redis-server", "command -v redis-server", "apt-get install redis-server";
     RUBOCOP: "rubocop", "command -v rubocop", "apt-get install rubocop";

@@ -17,14 +17,6 @@ use crate::{build, run};
 /// Runs a command as another user, who owns root's files and has none of root's privileges.
 const AS_ORDINARY_USER: [&str; 3] = ["unshare", "--map-user=1000", "--map-group=1000"];
 
-/// What conda-forge has of the compilers that users need.
-const TOOLCHAINS: [&str; 4] = [
-    "rust",
-    "rust-std-wasm32-unknown-unknown",
-    "go-nocgo",
-    "nodejs",
-];
-
 /// A user who is not root, with a copy of the sources and an empty cache.
 struct NewUser {
     place: TempDir,
@@ -105,15 +97,12 @@ pub(super) fn readme() -> Result<()> {
     NewUser::new()?.follow_readme()
 }
 
-/// Follows the README with the newest compilers that conda-forge has.
-pub(super) fn newest() -> Result<()> {
-    let mut user = NewUser::new()?;
-    let prefix = user.place.path().join("toolchains");
-    let mut create = Command::new("micromamba");
-    create.args(["create", "--quiet", "--yes", "--channel=conda-forge"]);
-    passes(create.args(TOOLCHAINS).arg("--prefix").arg(&prefix))?;
-    user.path = (user.path).replacen(':', &format!(":{}:", prefix.join("bin").display()), 1);
-    user.follow_readme()
+/// Builds the standard plugins as on a machine where rustup cannot add the target.
+pub(super) fn plugins_with_debian() -> Result<()> {
+    let target = tempfile::Builder::new().prefix("hostd-debian-").tempdir()?;
+    let mut xtask = Command::new(std::env::current_exe()?);
+    xtask.arg("plugins").env("HOSTD_PLUGIN_TOOLCHAIN", "debian");
+    passes(xtask.env("CARGO_TARGET_DIR", target.path())).map(drop)
 }
 
 /// Runs `cargo test` in a new clone.

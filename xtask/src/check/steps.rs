@@ -49,7 +49,7 @@ pub(super) const LONG: &[&Step] = &[
 ];
 
 /// The checks that compile everything anew. Only `cargo xtask test --all` runs them, as CI does each night.
-pub(super) const NIGHTLY: &[&Step] = &[&README, &NEWEST, &CARGO_TEST, &INSTALL, &MACOS];
+pub(super) const NIGHTLY: &[&Step] = &[&README, &DEBIAN, &CARGO_TEST, &INSTALL, &MACOS];
 
 /// The steps of all suites.
 pub(super) fn all() -> impl Iterator<Item = &'static Step> {
@@ -421,13 +421,17 @@ const README: Step = Step {
     },
 };
 
-const NEWEST: Step = Step {
-    name: "newest",
-    what: "the same as `readme`, with the newest Rust, Go and Node.js of conda-forge",
+const DEBIAN: Step = Step {
+    name: "debian",
+    what: "Debian's older compiler builds the standard plugins",
     lane: Lane::Computing,
-    seconds: 2400,
+    seconds: 300,
     targets: &[],
-    run: |_, _| with(Tool::MICROMAMBA, || passed(first_run::newest())),
+    run: |_, _| {
+        with(Tool::DEBIAN_RUST, || {
+            passed(first_run::plugins_with_debian())
+        })
+    },
 };
 
 const CARGO_TEST: Step = Step {

@@ -14,7 +14,7 @@ const MINOR_VERSIONS: RangeInclusive<u32> = 24..=27;
 /// The newest tested release. A newer Go fetches it, and lets it run all commands.
 const NEWEST_TESTED: &str = "go1.27.5";
 
-const INSTALL: &str = "install Go 1.24 or later from https://go.dev/dl";
+const INSTALL: &str = "install Go 1.27 from https://go.dev/dl";
 
 /// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
 pub(super) struct Go {

@@ -257,9 +257,7 @@ impl State {
 
     /// Returns whether `to` changed it.
     fn change(&self, to: impl FnMut(u64) -> Option<u64>) -> bool {
-        let changed = self
-            .now
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, to);
+        let changed = self.now.try_update(Ordering::AcqRel, Ordering::Acquire, to);
         changed.is_ok()
     }
 }

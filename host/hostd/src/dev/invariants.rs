@@ -32,7 +32,7 @@ pub(super) async fn report(replica: Replica, is_copy: bool) -> Infallible {
             last.insert(plugin, checked);
         }
         if new_views.changed().await.is_err() {
-            return pending().await;
+            pending::<()>().await;
         }
     }
 }

@@ -514,7 +514,7 @@ impl Runner<'_> {
         if let Instances::Log { instances, .. } = nesting.instances {
             *self.instances = instances;
         }
-        if let (Some(recorder), Some(trace)) = (&mut self.recorder, nesting.trace) {
+        if let (Some(recorder), Some(trace)) = (&mut *self.recorder, nesting.trace) {
             recorder.trace = trace;
         }
         nesting.writers

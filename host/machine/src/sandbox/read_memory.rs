@@ -70,7 +70,7 @@ impl ReadMemory {
         let fits = |used: usize| Some(used + bytes).filter(|it| *it <= self.shared_bytes_max);
         while self
             .shared_bytes
-            .fetch_update(Relaxed, Relaxed, fits)
+            .try_update(Relaxed, Relaxed, fits)
             .is_err()
         {
             if bytes > self.shared_bytes_max || !self.slots.drop_idle() {

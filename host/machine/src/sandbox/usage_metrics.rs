@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn handlers_beyond_the_limit_are_counted_together() {
         let metrics = UsageMetrics::default();
-        for name in (0..70).chain([b'0']) {
+        for name in (0..70).chain(*b"0") {
             let counters = metrics.handler("job", &[name]);
             counters.add(&counters.runs, 1);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hostd_protocol::codec;
 use hostd_store::{Key, Layers, Revision, Table, Writes, decode, encode};
 
 use super::{Holder, OnceKey, Ran, Session, Sessions};
@@ -18,8 +19,10 @@ impl Sessions {
         let mut by_age = BTreeMap::new();
         for item in layers.table(Table::OnceKey)? {
             let row = item?.1.value;
-            let (both, of) = postcard::take_from_bytes::<(OnceKey, Ran)>(&row)
-                .map_err(|error| Fault::Corrupt(format!("idempotency key: {error}")))?;
+            let (both, of) =
+                postcard::take_from_bytes::<(OnceKey, Ran)>(&row).map_err(|error| {
+                    Fault::Corrupt(format!("idempotency key: {}", codec::cause(&error)))
+                })?;
             let (key, mut ran) = both;
             // Rows of older versions end before this field.
             ran.of = of.try_into().ok();

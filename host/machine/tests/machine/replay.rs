@@ -46,8 +46,8 @@ fn play(replay: &mut Replay, log: &Log, until: usize) -> (Vec<Outcome>, Vec<Call
         .position()
         .map_or(0, |position| position.index as usize + 1);
     let (mut outcomes, mut calls) = (Vec::new(), Vec::new());
-    for index in start..until {
-        let input = Input::Entry(log.0[index].clone());
+    for (index, entry) in log.0[..until].iter().enumerate().skip(start) {
+        let input = Input::Entry(entry.clone());
         let (applied, records) = replay.apply(position(index), input).unwrap();
         outcomes.extend(applied.outcomes);
         calls.extend(records);

@@ -1,5 +1,6 @@
 //! The encoding of values that the machine keeps in rows.
 
+use hostd_protocol::codec::{self, PostcardError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +8,7 @@ use crate::Fault;
 
 /// Encodes a value with postcard.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("state rows have a postcard encoding")
+    postcard::to_vec(value).expect("state rows have a postcard encoding")
 }
 
 /// Decodes a row of [`encode`].
@@ -36,6 +37,6 @@ pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Fau
     postcard::take_from_bytes(bytes).map_err(|error| corrupt(&error))
 }
 
-fn corrupt(error: &postcard::Error) -> Fault {
-    Fault::Corrupt(format!("state row: {error}"))
+fn corrupt(error: &PostcardError) -> Fault {
+    Fault::Corrupt(format!("state row: {}", codec::cause(error)))
 }

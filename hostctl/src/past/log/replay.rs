@@ -124,7 +124,7 @@ fn ask_lines(global: &Global, view: &View, plugin: Option<&str>) -> Result<(), E
             ))
         })?;
         let Some(words) = shlex::split(&line) else {
-            Exit::invalid(format!(
+            let _ = Exit::invalid(format!(
                 "a quotation mark is not closed: {}",
                 line.trim_end()
             ))
@@ -137,7 +137,7 @@ fn ask_lines(global: &Global, view: &View, plugin: Option<&str>) -> Result<(), E
         };
         let arguments = words.map(String::into_bytes).collect();
         if let Err(exit) = ask(global, view, plugin, &command, arguments) {
-            exit.report();
+            let _ = exit.report();
         }
     }
     Ok(())

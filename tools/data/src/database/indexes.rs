@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use fallible_iterator::FallibleIterator as _;
 use hostd_schema::Type;
 use rusqlite::vtab::dequote;
+use sqlite3_parser::Bump;
 use sqlite3_parser::ast::{
     Cmd, ColumnConstraint, CreateTableBody, Expr, Literal, Operator, Stmt, UnaryOperator,
 };
@@ -26,11 +27,12 @@ pub(super) fn read(table: &Table, index: &Index) -> Result<Index, &'static str> 
         return Ok(index);
     };
     let has_expression = index.columns.iter().any(String::is_empty);
+    let (arena, definition) = (Bump::new(), with_casts_as_collations(&definition));
     let Some(Stmt::CreateIndex {
         columns,
         where_clause,
         ..
-    }) = parse(&with_casts_as_collations(&definition))
+    }) = parse(&arena, &definition)
     else {
         return Err(if has_expression {
             EXPRESSIONS
@@ -42,7 +44,7 @@ pub(super) fn read(table: &Table, index: &Index) -> Result<Index, &'static str> 
         .columns
         .iter_mut()
         .zip(&mut index.collations)
-        .zip(&columns)
+        .zip(columns)
     {
         if name.is_empty() {
             name.clone_from(&without_case(table, &part.expr).ok_or(EXPRESSIONS)?.name);
@@ -74,25 +76,26 @@ pub(super) fn collated_columns(sql: &str) -> Option<BTreeSet<String>> {
     if !sql.to_ascii_lowercase().contains("collate") {
         return Some(BTreeSet::new());
     }
+    let arena = Bump::new();
     let Stmt::CreateTable {
         body: CreateTableBody::ColumnsAndConstraints { columns, .. },
         ..
-    } = parse(sql)?
+    } = parse(&arena, sql)?
     else {
         return None;
     };
     let is_collation = |it: &ColumnConstraint| matches!(it, ColumnConstraint::Collate { .. });
-    let collated = columns.values().filter(|column| {
+    let collated = columns.iter().filter(|column| {
         column
             .constraints
             .iter()
             .any(|it| is_collation(&it.constraint))
     });
-    Some(collated.map(|it| dequote(&it.col_name.0).into()).collect())
+    Some(collated.map(|it| dequote(it.col_name.0).into()).collect())
 }
 
-fn parse(sql: &str) -> Option<Stmt> {
-    match Parser::new(sql.as_bytes()).next() {
+fn parse<'a>(arena: &'a Bump, sql: &'a str) -> Option<Stmt<'a>> {
+    match Parser::new(arena, sql.as_bytes()).next() {
         Ok(Some(Cmd::Stmt(statement))) => Some(statement),
         _ => None,
     }
@@ -132,7 +135,7 @@ fn with_casts_as_collations(mut rest: &str) -> String {
     out
 }
 
-fn bare(expression: &Expr) -> &Expr {
+fn bare<'a>(expression: &'a Expr<'a>) -> &'a Expr<'a> {
     match expression {
         Expr::Parenthesized(items) if items.len() == 1 => bare(&items[0]),
         other => other,
@@ -140,7 +143,7 @@ fn bare(expression: &Expr) -> &Expr {
 }
 
 /// The operand and the type of a cast.
-fn cast(expression: &Expr) -> Option<(&Expr, String)> {
+fn cast<'a>(expression: &'a Expr<'a>) -> Option<(&'a Expr<'a>, String)> {
     let Expr::Collate(operand, name) = bare(expression) else {
         return None;
     };
@@ -155,8 +158,8 @@ fn column<'a>(table: &'a Table, expression: &Expr) -> Option<&'a Column> {
             .filter(|it| !it.is_array && (ty == it.declared || ty == "text" && is_text(it)));
     }
     let name = dequote(match bare(expression) {
-        Expr::Id(name) => &name.0,
-        Expr::Name(name) | Expr::Qualified(_, name) => &name.0,
+        Expr::Id(name) => name.0,
+        Expr::Name(name) | Expr::Qualified(_, name) => name.0,
         _ => return None,
     });
     // SQLite finds names in any case.
@@ -178,7 +181,7 @@ fn without_case<'a>(table: &'a Table, expression: &Expr) -> Option<&'a Column> {
     else {
         return None;
     };
-    match (&*dequote(&name.0).to_ascii_lowercase(), &arguments[..]) {
+    match (&*dequote(name.0).to_ascii_lowercase(), &arguments[..]) {
         // Ranges have these functions too.
         ("lower" | "upper", [only]) => {
             column(table, only).filter(|it| it.ty == Type::Text && !it.declared.ends_with("range"))
@@ -202,7 +205,7 @@ fn constant(expression: &Expr) -> Option<String> {
         Expr::Unary(UnaryOperator::Negative, operand) => constant(operand)
             .filter(|it| it.parse::<f64>().is_ok())
             .map(|it| format!("-{it}")),
-        Expr::Id(word) if is_truth(&word.0) => Some(word.0.to_ascii_lowercase()),
+        Expr::Id(word) if is_truth(word.0) => Some(word.0.to_ascii_lowercase()),
         _ => None,
     }
 }

@@ -24,6 +24,7 @@ use fallible_iterator::FallibleIterator as _;
 use hostd_protocol::text::shortened;
 use hostd_schema::Cell;
 use rusqlite::types::ValueRef;
+use sqlite3_parser::Bump;
 use sqlite3_parser::ast::{Cmd, Stmt};
 use sqlite3_parser::lexer::Scanner;
 use sqlite3_parser::lexer::sql::{Parser, TokenType, Tokenizer};
@@ -85,7 +86,8 @@ fn analyse(shared: &Shared, declared: &[Option<Kind>]) -> Checked<Analysis> {
     while let Some(changed) = with_offset(&text) {
         text = changed;
     }
-    let (prefix, select) = match Parser::new(text.as_bytes()).next() {
+    let arena = Bump::new();
+    let (prefix, select) = match Parser::new(&arena, text.as_bytes()).next() {
         Ok(Some(Cmd::Stmt(Stmt::Select(select)))) => ("", select),
         Ok(Some(Cmd::Explain(Stmt::Select(select)))) => ("EXPLAIN ", select),
         Ok(Some(Cmd::ExplainQueryPlan(Stmt::Select(select)))) => ("EXPLAIN QUERY PLAN ", select),
@@ -95,7 +97,7 @@ fn analyse(shared: &Shared, declared: &[Option<Kind>]) -> Checked<Analysis> {
             );
         }
     };
-    let rows = Checker::new(shared).select(&select, None, &[])?;
+    let rows = Checker::new(shared).select(select, None, &[])?;
     let mut types: Vec<_> = rows.columns.iter().map(|it| it.value.ty).collect();
     if !prefix.is_empty() {
         types = vec![Ty::Any; declared.len()];

@@ -141,11 +141,14 @@ fn is_truth(expr: &Expr) -> bool {
 }
 
 impl<'q> Checker<'q> {
-    pub(super) fn all(&mut self, all: impl IntoIterator<Item = &'q Expr>) -> Checked<Vec<Value>> {
+    pub(super) fn all(
+        &mut self,
+        all: impl IntoIterator<Item = &'q Expr<'q>>,
+    ) -> Checked<Vec<Value>> {
         all.into_iter().map(|it| self.expr(it)).collect()
     }
 
-    pub(super) fn expr(&mut self, expr: &'q Expr) -> Checked<Value> {
+    pub(super) fn expr(&mut self, expr: &'q Expr<'q>) -> Checked<Value> {
         if is_chain(expr) {
             return Err(format!(
                 "{expr} is a chain of comparisons; write x BETWEEN a AND b, which includes both, join two comparisons with AND, \
@@ -164,7 +167,7 @@ impl<'q> Checker<'q> {
         })
     }
 
-    fn by_kind(&mut self, expr: &'q Expr) -> Checked<Value> {
+    fn by_kind(&mut self, expr: &'q Expr<'q>) -> Checked<Value> {
         match expr {
             Expr::Literal(value) => literal(value),
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
@@ -214,7 +217,7 @@ impl<'q> Checker<'q> {
                 rhs,
                 args,
             } => {
-                let (left, arguments) = (self.row(lhs, &[])?, self.all(args.iter().flatten())?);
+                let (left, arguments) = (self.row(lhs, &[])?, self.all(args.unwrap_or_default())?);
                 let (from, columns) = self.table(rhs, arguments, None)?;
                 self.is_in(left, *not, Row::of(columns, from), None)
             }
@@ -270,7 +273,7 @@ impl<'q> Checker<'q> {
                     .map_or(&[][..], |FunctionCallOrder::SortList(it)| it);
                 let is_distinct = *distinctness == Some(Distinctness::Distinct);
                 self.call(
-                    &name.0,
+                    name.0,
                     is_distinct,
                     args.as_deref().unwrap_or_default(),
                     order,
@@ -278,7 +281,7 @@ impl<'q> Checker<'q> {
                 )
             }
             Expr::FunctionCallStar { name, filter_over } => {
-                self.call(&name.0, false, &[], &[], filter_over.as_ref())
+                self.call(name.0, false, &[], &[], filter_over.as_ref())
             }
             Expr::Raise(..) | Expr::Variable(_) => {
                 Err(format!("{expr} has no value; write a literal"))
@@ -286,7 +289,7 @@ impl<'q> Checker<'q> {
         }
     }
 
-    fn unary(&mut self, operator: UnaryOperator, inner: &'q Expr) -> Checked<Value> {
+    fn unary(&mut self, operator: UnaryOperator, inner: &'q Expr<'q>) -> Checked<Value> {
         if let (UnaryOperator::Negative, Expr::Literal(Literal::Numeric(digits))) =
             (operator, inner)
         {
@@ -311,7 +314,12 @@ impl<'q> Checker<'q> {
         }
     }
 
-    fn binary(&mut self, left: &'q Expr, operator: Operator, right: &'q Expr) -> Checked<Value> {
+    fn binary(
+        &mut self,
+        left: &'q Expr<'q>,
+        operator: Operator,
+        right: &'q Expr<'q>,
+    ) -> Checked<Value> {
         use Operator as Op;
         let join = |left: &str, right: &str| format!("{left} {} {right}", tokens(&operator));
         let tests_truth = matches!(operator, Op::Is | Op::IsNot) && is_truth(right);
@@ -360,7 +368,7 @@ impl<'q> Checker<'q> {
     }
 
     /// `decimals` says which of its values are compared with decimals.
-    fn row(&mut self, expr: &'q Expr, decimals: &[bool]) -> Checked<Row> {
+    fn row(&mut self, expr: &'q Expr<'q>, decimals: &[bool]) -> Checked<Row> {
         match expr {
             Expr::Parenthesized(all) if all.len() > 1 => Ok(Row {
                 values: self.all(all)?,
@@ -390,7 +398,12 @@ impl<'q> Checker<'q> {
     }
 
     /// A subquery that stands for one row. SQLite would take the first of several.
-    fn single_row(&mut self, select: &'q Select, expr: &Expr, decimals: &[bool]) -> Checked<Row> {
+    fn single_row(
+        &mut self,
+        select: &'q Select<'q>,
+        expr: &Expr,
+        decimals: &[bool],
+    ) -> Checked<Row> {
         let rows = self.select(select, None, decimals)?;
         let mut row = self.row_of(&rows);
         for value in &mut row.values {
@@ -411,7 +424,7 @@ impl<'q> Checker<'q> {
     /// Compares the first value or row with the others, and returns the SQL of each.
     fn compare(
         &mut self,
-        sides: impl IntoIterator<Item = &'q Expr>,
+        sides: impl IntoIterator<Item = &'q Expr<'q>>,
         usage: Use,
     ) -> Checked<Vec<String>> {
         let mut rows: Vec<Row> = Vec::new();
@@ -453,9 +466,9 @@ impl<'q> Checker<'q> {
 
     fn is_in_select(
         &mut self,
-        left: &'q Expr,
+        left: &'q Expr<'q>,
         is_negated: bool,
-        select: &'q Select,
+        select: &'q Select<'q>,
     ) -> Checked<Value> {
         let left = self.row(left, &[])?;
         let rows = self.select(select, None, &left.decimals())?;
@@ -485,9 +498,9 @@ impl<'q> Checker<'q> {
 
     fn case(
         &mut self,
-        base: Option<&'q Expr>,
-        branches: &'q [(Expr, Expr)],
-        otherwise: Option<&'q Expr>,
+        base: Option<&'q Expr<'q>>,
+        branches: &'q [(Expr<'q>, Expr<'q>)],
+        otherwise: Option<&'q Expr<'q>>,
     ) -> Checked<Value> {
         let conditions = branches.iter().map(|it| &it.0);
         let (head, conditions) = if let Some(base) = base {
@@ -520,9 +533,9 @@ impl<'q> Checker<'q> {
         &mut self,
         name: &str,
         is_distinct: bool,
-        arguments: &'q [Expr],
-        order: &'q [SortedColumn],
-        tail: Option<&'q FunctionTail>,
+        arguments: &'q [Expr<'q>],
+        order: &'q [SortedColumn<'q>],
+        tail: Option<&'q FunctionTail<'q>>,
     ) -> Checked<Value> {
         let reads = |checker: &Self| {
             checker
@@ -539,10 +552,10 @@ impl<'q> Checker<'q> {
             order: self.sorted(order, Ok)?,
             tail: String::new(),
         };
-        if let Some(filter) = tail.and_then(|it| it.filter_clause.as_deref()) {
+        if let Some(filter) = tail.and_then(|it| it.filter_clause) {
             call.tail = format!(" FILTER (WHERE {})", self.expr(filter)?.condition()?.sql);
         }
-        let over = tail.and_then(|it| it.over_clause.as_deref());
+        let over = tail.and_then(|it| it.over_clause);
         match over {
             Some(Over::Window(window)) => _ = write!(call.tail, " OVER {}", self.window(window)?),
             Some(Over::Name(name)) => _ = write!(call.tail, " OVER {name}"),
@@ -567,7 +580,7 @@ impl<'q> Checker<'q> {
     /// The `ORDER BY` of an aggregate or a window.
     fn sorted(
         &mut self,
-        terms: &'q [SortedColumn],
+        terms: &'q [SortedColumn<'q>],
         convert: fn(Value) -> Checked<Value>,
     ) -> Checked<String> {
         let terms = terms
@@ -580,7 +593,7 @@ impl<'q> Checker<'q> {
         ))
     }
 
-    pub(super) fn window(&mut self, window: &'q Window) -> Checked<String> {
+    pub(super) fn window(&mut self, window: &'q Window<'q>) -> Checked<String> {
         let range = window
             .frame_clause
             .iter()
@@ -588,12 +601,12 @@ impl<'q> Checker<'q> {
         let mut bounds = range.flat_map(|it| it.end.iter().chain([&it.start]));
         let has_distance =
             bounds.any(|it| matches!(it, FrameBound::Preceding(_) | FrameBound::Following(_)));
-        let order = window.order_by.as_deref().unwrap_or_default();
+        let order = window.order_by.unwrap_or_default();
         if has_distance && order.is_empty() {
             return Err("a window with a RANGE of some distance needs its own ORDER BY".into());
         }
         let partition: Vec<_> = self
-            .all(window.partition_by.iter().flatten())?
+            .all(window.partition_by.unwrap_or_default())?
             .into_iter()
             .map(|it| it.sql)
             .collect();

@@ -69,9 +69,9 @@ impl Column {
                 && self.name.replace(' ', "") == name.replace(' ', ""));
         is_same
             && match expr {
-                Expr::Qualified(table, _) => self.table == plain(&table.0),
+                Expr::Qualified(table, _) => self.table == plain(table.0),
                 Expr::DoublyQualified(plugin, table, _) => {
-                    self.table == plain(&table.0) && self.plugin == plain(&plugin.0)
+                    self.table == plain(table.0) && self.plugin == plain(plugin.0)
                 }
                 _ => !self.is_merged,
             }
@@ -84,15 +84,15 @@ pub(super) fn plain(name: &str) -> String {
 }
 
 pub(super) fn alias((As::As(name) | As::Elided(name)): &As) -> String {
-    plain(&name.0)
+    plain(name.0)
 }
 
 /// The name of a result's column that has no alias.
 pub(super) fn column_name(expr: &Expr) -> String {
     match expr {
-        Expr::Id(name) => plain(&name.0),
+        Expr::Id(name) => plain(name.0),
         Expr::Name(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) => {
-            plain(&name.0)
+            plain(name.0)
         }
         Expr::Collate(inner, _) => column_name(inner),
         Expr::Parenthesized(inner) => column_name(&inner[0]),
@@ -164,9 +164,8 @@ impl<'q> Checker<'q> {
     }
 
     /// The SQL of the clause, and the columns of all its tables.
-    pub(super) fn from(&mut self, from: &'q FromClause) -> Checked<(String, Vec<Column>)> {
-        let (mut sql, mut all) =
-            self.source(from.select.as_deref().ok_or("FROM needs a table")?, &[])?;
+    pub(super) fn from(&mut self, from: &'q FromClause<'q>) -> Checked<(String, Vec<Column>)> {
+        let (mut sql, mut all) = self.source(from.select.ok_or("FROM needs a table")?, &[])?;
         for join in from.joins.iter().flatten() {
             let (table, mut columns) = self.source(&join.table, &all)?;
             let kind = if let JoinOperator::TypedJoin(Some(kind)) = join.operator {
@@ -175,7 +174,7 @@ impl<'q> Checker<'q> {
                 JoinType::INNER
             };
             let names: Vec<_> = match &join.constraint {
-                Some(JoinConstraint::Using(names)) => names.iter().map(|it| plain(&it.0)).collect(),
+                Some(JoinConstraint::Using(names)) => names.iter().map(|it| plain(it.0)).collect(),
                 _ if kind.contains(JoinType::NATURAL) => {
                     let is_shared = |it: &&Column| {
                         !it.is_hidden
@@ -250,14 +249,16 @@ impl<'q> Checker<'q> {
 
     fn source(
         &mut self,
-        source: &'q SelectTable,
+        source: &'q SelectTable<'q>,
         earlier: &[Column],
     ) -> Checked<(String, Vec<Column>)> {
         let (table, arguments, given) = match source {
             SelectTable::Table(table, given, _) => (table, Vec::new(), given),
             SelectTable::TableCall(table, arguments, given) => (
                 table,
-                self.seeing(earlier, |checker| checker.all(arguments.iter().flatten()))?,
+                self.seeing(earlier, |checker| {
+                    checker.all(arguments.unwrap_or_default())
+                })?,
                 given,
             ),
             SelectTable::Select(select, given) => {
@@ -304,8 +305,8 @@ impl<'q> Checker<'q> {
         given: Option<String>,
     ) -> Checked<(String, Vec<Column>)> {
         let (plugin, name) = (
-            table.db_name.as_ref().map(|it| plain(&it.0)),
-            plain(&table.name.0),
+            table.db_name.as_ref().map(|it| plain(it.0)),
+            plain(table.name.0),
         );
         let (whole, given) = (
             plugin

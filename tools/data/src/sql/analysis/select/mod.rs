@@ -48,7 +48,7 @@ struct Level {
 
 /// A common table is checked when it is first needed, because it may use a later one.
 struct Common<'q> {
-    table: &'q CommonTableExpr,
+    table: &'q CommonTableExpr<'q>,
     /// The lengths of `levels` and `common` where it is defined.
     scope: (usize, usize),
     is_begun: bool,
@@ -120,7 +120,7 @@ fn direction(term: &SortedColumn) -> String {
 }
 
 /// A term of `GROUP BY` or `ORDER BY` without parentheses, and its `COLLATE`.
-fn bare(term: &Expr) -> (&Expr, String) {
+fn bare<'q>(term: &'q Expr<'q>) -> (&'q Expr<'q>, String) {
     match term {
         Expr::Parenthesized(all) if all.len() == 1 => bare(&all[0]),
         Expr::Collate(inner, name) => (bare(inner).0, format!(" COLLATE {name}")),
@@ -226,7 +226,7 @@ impl<'q> Checker<'q> {
     /// `defines` is the position of the common table that it is. `decimals` says which of its columns are compared with decimals.
     pub(super) fn select(
         &mut self,
-        select: &'q Select,
+        select: &'q Select<'q>,
         defines: Option<usize>,
         decimals: &[bool],
     ) -> Checked<Rows> {
@@ -237,7 +237,7 @@ impl<'q> Checker<'q> {
             .map_or(Ok(String::new()), |it| self.with(it))?;
         let (further, order) = (
             select.body.compounds.as_deref().unwrap_or_default(),
-            select.order_by.as_deref().unwrap_or_default(),
+            select.order_by.unwrap_or_default(),
         );
         let (parts, columns) = self.parts(select, defines, decimals)?;
         sql += &parts[0].sql();
@@ -267,14 +267,13 @@ impl<'q> Checker<'q> {
     /// A recursive part can change the types that it reads, so the parts are checked until these stay the same.
     fn parts(
         &mut self,
-        select: &'q Select,
+        select: &'q Select<'q>,
         defines: Option<usize>,
         decimals: &[bool],
     ) -> Checked<(Vec<Part>, Vec<Column>)> {
         let further = select.body.compounds.as_deref().unwrap_or_default();
         let order = select
             .order_by
-            .as_deref()
             .filter(|_| further.is_empty())
             .unwrap_or_default();
         let mut assumed: Option<Vec<Column>> = None;
@@ -309,7 +308,7 @@ impl<'q> Checker<'q> {
     }
 
     /// Brings the tables into scope, and returns the SQL of the clause.
-    fn with(&mut self, with: &'q With) -> Checked<String> {
+    fn with(&mut self, with: &'q With<'q>) -> Checked<String> {
         let start = self.common.len();
         let scope = (self.levels.len(), start + with.ctes.len());
         self.common.extend(with.ctes.iter().map(|table| Common {
@@ -338,7 +337,7 @@ impl<'q> Checker<'q> {
             self.levels.split_off(scope.0),
             self.common.split_off(scope.1),
         );
-        let rows = self.select(&table.select, Some(at), &[])?;
+        let rows = self.select(table.select, Some(at), &[])?;
         self.levels.extend(levels);
         self.common.extend(common);
         let materialized = match table.materialized {
@@ -356,7 +355,7 @@ impl<'q> Checker<'q> {
         let Some(at) = self
             .common
             .iter()
-            .rposition(|it| plain(&it.table.tbl_name.0) == name)
+            .rposition(|it| plain(it.table.tbl_name.0) == name)
         else {
             return Ok(None);
         };
@@ -369,14 +368,14 @@ impl<'q> Checker<'q> {
             .ok_or_else(|| format!("{name} reads itself; begin it with a SELECT that does not"))?;
         for (column, given) in columns
             .iter_mut()
-            .zip(common.table.columns.iter().flatten())
+            .zip(common.table.columns.unwrap_or_default())
         {
-            column.name = plain(&given.col_name.0);
+            column.name = plain(given.col_name.0);
         }
         Ok(Some(columns))
     }
 
-    fn part(&mut self, part: &'q OneSelect, order: &'q [SortedColumn]) -> Checked<Part> {
+    fn part(&mut self, part: &'q OneSelect<'q>, order: &'q [SortedColumn<'q>]) -> Checked<Part> {
         self.levels.push(Level::default());
         let part = match part {
             OneSelect::Values(rows) => Part {
@@ -415,8 +414,8 @@ impl<'q> Checker<'q> {
                     .map(|it| Ok(format!("({})", self.expr(it)?.condition()?.sql)));
                 let mut having = having.collect::<Checked<Vec<_>>>()?;
                 let windows = window_clause
+                    .unwrap_or_default()
                     .iter()
-                    .flatten()
                     .map(|it| Ok(format!("{} AS {}", it.name, self.window(&it.window)?)));
                 let windows = windows.collect::<Checked<Vec<_>>>()?;
                 let (mark, order) = (self.level().grouping.mark(), self.order(order, &aliases)?);
@@ -449,7 +448,7 @@ impl<'q> Checker<'q> {
     }
 
     /// Brings the aliases of the results into scope. Also returns the alias of each result.
-    fn results(&mut self, results: &'q [ResultColumn]) -> Checked<(Part, Vec<Option<String>>)> {
+    fn results(&mut self, results: &'q [ResultColumn<'q>]) -> Checked<(Part, Vec<Option<String>>)> {
         let (mut columns, mut aliases, mut named) = (Vec::new(), Vec::new(), Vec::new());
         for result in results {
             if let ResultColumn::Expr(expr, given) = result {
@@ -471,7 +470,7 @@ impl<'q> Checker<'q> {
             }
             let level = self.level();
             let is_meant = |it: &&Column| match result {
-                ResultColumn::TableStar(table) => it.table == plain(&table.0),
+                ResultColumn::TableStar(table) => it.table == plain(table.0),
                 _ => !it.is_merged,
             };
             for column in level
@@ -498,7 +497,11 @@ impl<'q> Checker<'q> {
     }
 
     /// The SQL of `GROUP BY`, and that of the expressions which it groups by.
-    fn groups(&mut self, terms: &'q [Expr], results: &[Value]) -> Checked<(String, Vec<String>)> {
+    fn groups(
+        &mut self,
+        terms: &'q [Expr<'q>],
+        results: &[Value],
+    ) -> Checked<(String, Vec<String>)> {
         let (mut all, mut grouped) = (Vec::new(), Vec::new());
         for term in terms {
             let (expr, collation) = bare(term);
@@ -524,7 +527,11 @@ impl<'q> Checker<'q> {
     }
 
     /// Here an alias hides a column of the same name.
-    fn order(&mut self, terms: &'q [SortedColumn], aliases: &[Option<String>]) -> Checked<String> {
+    fn order(
+        &mut self,
+        terms: &'q [SortedColumn<'q>],
+        aliases: &[Option<String>],
+    ) -> Checked<String> {
         let terms = terms.iter().map(|term| {
             let (expr, collation) = bare(&term.expr);
             let name = matches!(expr, Expr::Id(_) | Expr::Name(_)).then(|| column_name(expr));
