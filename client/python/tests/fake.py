@@ -20,7 +20,7 @@ TIMEOUT = 20
 class Asked:
     """A request that waits for the test's answer."""
 
-    node: "Node"
+    node: Node
     connection: ServerConnection
     request: dict[str, Any]
 

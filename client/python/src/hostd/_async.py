@@ -3,7 +3,7 @@
 import asyncio
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 
 from ._call import Call
 from ._config import ClientOptions, configure
@@ -14,8 +14,6 @@ from ._pages import PagedList, PagedQuery
 from ._request import Argument, CallOptions, named, positional
 from ._scope import call_soon
 from ._stream import Stream
-
-T = TypeVar("T")
 
 
 class AsyncClient:
@@ -47,13 +45,13 @@ class AsyncClient:
         self._bind()
         return await Call(self._core, named(plugin, command, arguments, writes, options)).run()
 
-    def watch(self, plugin: str, **options: Unpack[WatchOptions]) -> "AsyncWatch":
+    def watch(self, plugin: str, **options: Unpack[WatchOptions]) -> AsyncWatch:
         """Watches keys or topics. The watch begins in `async with`, or else with the first iteration."""
         return AsyncWatch(self._bind(), Stream(self._core, plugin, options))
 
     def live(
         self, command: str, /, *args: Argument, plugin: str | None = None, **options: Unpack[LiveOptions]
-    ) -> "AsyncLive[Any]":
+    ) -> AsyncLive[Any]:
         """As `Client.live`. The query begins in `async with`, or else with the first iteration."""
         request = positional(plugin, command, args, call_options(options))
         return AsyncLive(self._bind(), LiveQuery(self._core, request, options))
@@ -66,7 +64,7 @@ class AsyncClient:
         *,
         convert: Convert | None = None,
         **options: Unpack[LiveOptions],
-    ) -> "AsyncLive[Any]":
+    ) -> AsyncLive[Any]:
         """As `Client.live_typed`."""
         request = named(plugin, command, arguments, False, call_options(options))
         return AsyncLive(self._bind(), LiveQuery(self._core, request, options, convert))
@@ -79,7 +77,7 @@ class AsyncClient:
         *,
         row: Callable[[Any], Any] | None = None,
         **options: Unpack[LiveOptions],
-    ) -> "AsyncLivePages[Any]":
+    ) -> AsyncLivePages[Any]:
         """As `Client.live_pages`."""
         return AsyncLivePages(self._bind(), PagedQuery(self._core, plugin, command, arguments, options, row))
 
@@ -144,7 +142,7 @@ class AsyncWatch:
         self.close()
 
 
-class AsyncLive(Generic[T]):
+class AsyncLive[T]:
     """An async iterator of the updates of a live query. `AsyncClient.live` makes it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, query: LiveQuery | PagedQuery) -> None:
@@ -175,7 +173,7 @@ class AsyncLive(Generic[T]):
         self.close()
 
 
-class AsyncLivePages(AsyncLive[PagedList[T]]):
+class AsyncLivePages[T](AsyncLive[PagedList[T]]):
     """An async iterator of the updates of a live list. `AsyncClient.live_pages` makes it."""
 
     _query: PagedQuery

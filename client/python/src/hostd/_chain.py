@@ -50,7 +50,7 @@ class Chain:
             self._loads, self._follows_end = self._loads + 1, False
         return bool(start)
 
-    def restarted(self) -> "Chain":
+    def restarted(self) -> Chain:
         """The command has refused a cursor. If it took them before, an upgrade has changed its query."""
         if not self._has_pinned:
             raise Error("unsupported", _UNSUPPORTED)

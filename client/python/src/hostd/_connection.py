@@ -45,7 +45,7 @@ class Connection:
         socket: Socket,
         status: Status,
         token: Token | None,
-        on_change: Callable[["Connection"], None],
+        on_change: Callable[[Connection], None],
     ) -> None:
         """`on_change` is called after a change of `status` or `is_open`."""
         self.address = address

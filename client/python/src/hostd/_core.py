@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from ._cluster import Cluster
 from ._config import Config
@@ -12,8 +12,6 @@ from ._request import encode
 from ._retry import Retrier
 from ._scope import Scope
 from ._session import Session, Sessions
-
-T = TypeVar("T")
 
 _CLOSE_SESSION_SECONDS = 1
 
@@ -28,7 +26,7 @@ class Core:
         self._drained = asyncio.Event()
         self._closing: asyncio.Task[None] | None = None
 
-    async def run(self, scope: Scope, work: Coroutine[Any, Any, T], seconds: float | None) -> T:
+    async def run[T](self, scope: Scope, work: Coroutine[Any, Any, T], seconds: float | None) -> T:
         """As `Scope.run`, and `close` aborts it."""
         if self._closing:
             scope.abort(closed())

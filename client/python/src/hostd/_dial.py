@@ -75,7 +75,7 @@ class Status:
         return self.leader is None and bool(self.members)
 
     @classmethod
-    def parse(cls, result: Any) -> "Status":
+    def parse(cls, result: Any) -> Status:
         members = {member["id"]: str(member["address"]) for member in result["members"]}
         return cls(result["node"], result["cluster"], result["leader"], members)
 

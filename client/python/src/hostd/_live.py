@@ -8,7 +8,7 @@ import contextlib
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, Self, TypeAlias, TypedDict, TypeVar
+from typing import Any, Self, TypeAlias, TypedDict
 
 from ._config import check_names
 from ._connection import Connection, Message, log
@@ -17,8 +17,6 @@ from ._errors import SAME_ELSEWHERE, TRANSIENT, Error, cancelled, from_wire
 from ._request import CallOptions, Request, decode_reply
 from ._scope import Scope
 from ._waiting import Backoff
-
-T = TypeVar("T")
 
 _WARN_SECONDS = 10
 _REFRESH_SECONDS = 5
@@ -42,7 +40,7 @@ def call_options(options: LiveOptions) -> CallOptions:
 
 
 @dataclass(frozen=True)
-class Update(Generic[T]):
+class Update[T]:
     """What the command of a live query replies at one revision, or its rejection."""
 
     revision: str

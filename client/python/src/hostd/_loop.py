@@ -15,10 +15,7 @@ import selectors
 import sys
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar, TypeVarTuple
-
-T = TypeVar("T")
-Arguments = TypeVarTuple("Arguments")
+from typing import Any
 
 # A loop runs the application's token function and log handlers, which may wait for the thread that forks.
 _PAUSE_SECONDS_MAX = 5
@@ -67,7 +64,7 @@ class Loop(asyncio.SelectorEventLoop):
         finally:
             _running.discard(self._pausable)
 
-    def run_in_executor(
+    def run_in_executor[*Arguments, T](
         self, executor: concurrent.futures.Executor | None, func: Callable[[*Arguments], T], *args: *Arguments
     ) -> asyncio.Future[T]:
         try:

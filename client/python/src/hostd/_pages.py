@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ._chain import Chain
 from ._core import Core
@@ -12,11 +12,9 @@ from ._errors import Error
 from ._live import LiveOptions, LiveQuery, Update, call_options
 from ._request import Request, named
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class PagedList(Generic[T]):
+class PagedList[T]:
     """The first rows of a query at one revision: none is missing, and none comes twice."""
 
     rows: list[T]

@@ -3,11 +3,9 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import Error
-
-T = TypeVar("T")
 
 
 class CancelToken:
@@ -57,7 +55,7 @@ class Scope:
         self._reason: Error | None = None
         self._timeout: asyncio.Timeout | None = None
 
-    async def run(self, work: Coroutine[Any, Any, T], seconds: float | None) -> T:
+    async def run[T](self, work: Coroutine[Any, Any, T], seconds: float | None) -> T:
         """Raises the reason of `abort`, or `TimeoutError` after `seconds`."""
         if self._reason:
             work.close()

@@ -5,7 +5,7 @@ import contextlib
 import os
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, Self, TypeVar, Unpack
+from typing import Any, Self, Unpack
 
 from ._call import Call
 from ._config import ClientOptions, configure
@@ -16,8 +16,6 @@ from ._pages import PagedList, PagedQuery
 from ._request import Argument, CallOptions, Request, named, positional
 from ._stream import Stream
 from ._worker import Worker
-
-T = TypeVar("T")
 
 
 class Client:
@@ -56,14 +54,14 @@ class Client:
         """
         return self._call(named(plugin, command, arguments, writes, options))
 
-    def watch(self, plugin: str, **options: Unpack[WatchOptions]) -> "Watch":
+    def watch(self, plugin: str, **options: Unpack[WatchOptions]) -> Watch:
         """Watches keys or topics. The watch has begun when this returns, so it sees every later change."""
         worker = self._worker()
         return Watch(self, worker, Stream(worker.core, plugin, options))
 
     def live(
         self, command: str, /, *args: Argument, plugin: str | None = None, **options: Unpack[LiveOptions]
-    ) -> "Live[Any]":
+    ) -> Live[Any]:
         """Subscribes to a command that only reads: its reply now, and again whenever it changes.
 
         The first reply has come when this returns. Once a write of this client has returned, no older state follows.
@@ -80,7 +78,7 @@ class Client:
         *,
         convert: Convert | None = None,
         **options: Unpack[LiveOptions],
-    ) -> "Live[Any]":
+    ) -> Live[Any]:
         """As `live`, with the arguments and replies of `call_typed`. Generated clients decode them in `convert`."""
         worker = self._worker()
         request = named(plugin, command, arguments, False, call_options(options))
@@ -94,7 +92,7 @@ class Client:
         *,
         row: Callable[[Any], Any] | None = None,
         **options: Unpack[LiveOptions],
-    ) -> "LivePages[Any]":
+    ) -> LivePages[Any]:
         """As `live_typed`, for a command that replies with a page. Each update has all rows that are loaded.
 
         `arguments` returns those for a cursor, which is `None` at first. `row` converts each row's typed JSON.
@@ -139,7 +137,7 @@ class Client:
             raise
 
 
-def _result(future: concurrent.futures.Future[T]) -> T:
+def _result[T](future: concurrent.futures.Future[T]) -> T:
     while not future.done():
         # A signal that comes just before a wait does not interrupt it, and on Windows none does.
         with contextlib.suppress(TimeoutError):
@@ -211,7 +209,7 @@ class Watch:
         self.close()
 
 
-class Live(Generic[T]):
+class Live[T]:
     """An iterator of the updates of a live query. A slow reader gets only the newest. `Client.live` makes it."""
 
     def __init__(self, client: Client, worker: Worker, query: LiveQuery | PagedQuery) -> None:
@@ -259,7 +257,7 @@ class Live(Generic[T]):
         self.close()
 
 
-class LivePages(Live[PagedList[T]]):
+class LivePages[T](Live[PagedList[T]]):
     """An iterator of the updates of a live list. `Client.live_pages` makes it."""
 
     _query: PagedQuery

@@ -3,9 +3,6 @@
 import asyncio
 import random
 from collections import deque
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
 class Backoff:
@@ -21,7 +18,7 @@ class Backoff:
         return pause * random.uniform(0.5, 1)
 
 
-class Inbox(Generic[T]):
+class Inbox[T]:
     """A queue for one reader. Unlike `asyncio.Queue`, it waits for a limited time without a cancellation."""
 
     def __init__(self) -> None:

@@ -8,7 +8,7 @@ import sys
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
-from typing import Any, TypeVar
+from typing import Any
 
 from ._config import Config
 from ._core import Core
@@ -16,9 +16,7 @@ from ._errors import Error, closed
 from ._loop import Loop
 from ._scope import call_soon
 
-T = TypeVar("T")
-
-_running: set["Worker"] = set()
+_running: set[Worker] = set()
 
 
 class Worker:
@@ -39,7 +37,7 @@ class Worker:
         """Whether this is a copy in a forked child, where the thread does not exist."""
         return self._pid != os.getpid()
 
-    def submit(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+    def submit[T](self, work: Coroutine[Any, Any, T]) -> Future[T]:
         with self._lock:
             # After the `atexit` handlers, the thread does not run any more.
             if self._is_closed or sys.is_finalizing():

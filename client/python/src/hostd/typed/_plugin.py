@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from .._async import AsyncClient, AsyncLive
 from .._errors import Error, RejectedError
@@ -12,8 +12,6 @@ from .._request import CallOptions
 from .._sync import Client, Live
 from ._values import decode
 from ._watch import AsyncWatch, Message, RowEvent, Watch, message, row_event
-
-T = TypeVar("T")
 
 Encoded = Mapping[str, Any]
 Rejections = Mapping[str, type[RejectedError]]
@@ -52,7 +50,7 @@ class Plugin:
         self._rejections = rejections
 
     # `type[T]` alone would refuse annotations such as `int | None`. Type checkers take `T` from the caller's result.
-    def call(
+    def call[T](
         self, command: str, arguments: Encoded, reply: type[T] | object, options: CallOptions | None, *, writes: bool
     ) -> T:
         with _raising(self._rejections):
@@ -82,7 +80,7 @@ class AsyncPlugin:
         self._name = name
         self._rejections = rejections
 
-    async def call(
+    async def call[T](
         self, command: str, arguments: Encoded, reply: type[T] | object, options: CallOptions | None, *, writes: bool
     ) -> T:
         with _raising(self._rejections):

@@ -52,7 +52,7 @@ def _arithmetic(combine: Callable[[Any, Any], Any]) -> Any:
     def method(self: datetime | timedelta, other: object) -> Any:
         if not isinstance(other, datetime | timedelta):
             return NotImplemented
-        return _join(*map(combine, _split(self), _split(other)))
+        return _join(*map(combine, _split(self), _split(other), strict=True))
 
     return method
 

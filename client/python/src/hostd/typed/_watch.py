@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, Literal, Self, TypeAlias, TypeVar
+from typing import Any, Literal, Self, TypeAlias, TypeVar
 
 from .._async import AsyncWatch as UntypedAsyncWatch
 from .._events import Event
@@ -11,11 +11,10 @@ from ._values import decode
 
 K = TypeVar("K")
 R = TypeVar("R")
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class Row(Generic[K, R]):
+class Row[K, R]:
     """A row of the initial snapshot, or one that was written."""
 
     type: Literal["present", "put"]
@@ -25,7 +24,7 @@ class Row(Generic[K, R]):
 
 
 @dataclass(frozen=True)
-class Removed(Generic[K]):
+class Removed[K]:
     """A row was removed by a call, or by a timer."""
 
     type: Literal["delete", "expired"]
@@ -44,7 +43,7 @@ RowEvent: TypeAlias = Row[K, R] | Removed[K] | Marker
 
 
 @dataclass(frozen=True)
-class Message(Generic[T]):
+class Message[T]:
     """A message of a typed topic."""
 
     topic: str
@@ -71,7 +70,7 @@ def message(topic: str, payload: object, event: Event) -> Message[Any] | None:
     return Message(str(event.key), decode(payload, event.value), event.revision)
 
 
-class Watch(Generic[T]):
+class Watch[T]:
     """A `hostd.Watch` whose events are decoded."""
 
     def __init__(self, watch: UntypedWatch, convert: Callable[[Event], T | None]) -> None:
@@ -102,7 +101,7 @@ class Watch(Generic[T]):
         self.close()
 
 
-class AsyncWatch(Generic[T]):
+class AsyncWatch[T]:
     """A `hostd.AsyncWatch` whose events are decoded. It begins in `async with`, or else with the first iteration."""
 
     def __init__(self, watch: UntypedAsyncWatch, convert: Callable[[Event], T | None]) -> None:
