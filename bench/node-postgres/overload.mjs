@@ -20,7 +20,7 @@ const hash = (password, salt) =>
 
 /** @type {import("./server.mjs").Application} */
 export async function overload(pool, { url = "" }, body) {
-  /** @type {(name: keyof statements, ...values: unknown[]) => Promise<import("pg").QueryResult>} */
+  /** @type {(name: keyof typeof statements, ...values: unknown[]) => Promise<import("pg").QueryResult>} */
   const query = (name, ...values) => pool.query({ name, text: statements[name], values });
   const { pathname, searchParams } = new URL(url, "http://localhost");
   const { n = searchParams.get("n"), id, password } = JSON.parse(body || "{}");

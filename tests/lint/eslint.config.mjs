@@ -10,4 +10,9 @@ export default [
   { files: ["host/**"], languageOptions: { globals: globals.browser } },
   { files: ["plugins/**"], languageOptions: { globals: globals["shared-node-browser"] } },
   { files: ["tests/**", "client/**/*.mjs", "guest-sdk/**/*.mjs"], languageOptions: { globals: globals.node } },
+  // These programs try the corners of the language.
+  {
+    files: ["guest-sdk/typescript/test/differential/language/**", "tests/conformance/mistakes/**"],
+    rules: { "no-useless-assignment": "off" },
+  },
 ];

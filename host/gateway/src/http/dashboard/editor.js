@@ -83,7 +83,7 @@ export class Editor {
     } catch (error) {
       if (error.code !== "not_found") throw error;
       this.#stored = undefined;
-      throw new Error("This row was deleted meanwhile, so nothing is saved. Its history shows by whom.");
+      throw new Error("This row was deleted meanwhile, so nothing is saved. Its history shows by whom.", { cause: error });
     }
     this.#build();
   }
