@@ -31,14 +31,17 @@ const SEEDS_IDS: &str = "ids_wasip1.go";
 /// The SDK's file that also seeds the sources which a package has taken from them. Go 1.27 needs it.
 const SEEDS_KEPT_SOURCES: &str = "ids_kept_wasip1.go";
 
-/// The packages of those libraries, each with the minor version whose variables that file names. With other variables,
+/// The packages of those libraries, each with the minor versions whose variables that file names. With other variables,
 /// all calls would make the same ids.
-const ID_PACKAGES: [(&str, &str); 5] = [
-    ("github.com/oklog/ulid/v2", "v2.1"),
-    ("github.com/rs/xid", "v1.6"),
-    ("github.com/segmentio/ksuid", "v1.0"),
-    ("go.mongodb.org/mongo-driver/bson/primitive", "v1.17"),
-    ("go.mongodb.org/mongo-driver/v2/bson", "v2.8"),
+const ID_PACKAGES: [(&str, &[&str]); 5] = [
+    ("github.com/oklog/ulid/v2", &["v2.1"]),
+    ("github.com/rs/xid", &["v1.6"]),
+    ("github.com/segmentio/ksuid", &["v1.0"]),
+    ("go.mongodb.org/mongo-driver/bson/primitive", &["v1.17"]),
+    (
+        "go.mongodb.org/mongo-driver/v2/bson",
+        &["v2.8", "v2.9", "v2.10", "v2.11"],
+    ),
 ];
 
 pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) -> Result<Vec<u8>> {
@@ -188,10 +191,14 @@ fn check_id_packages(packages: &[Value]) -> Result<()> {
                 "with this Go and this copy of the SDK, {name} could make the same ids in every call; run `hostctl plugin sdk`"
             );
         }
-        if !version.starts_with(&format!("{tested}.")) {
+        if !tested
+            .iter()
+            .any(|it| version.starts_with(&format!("{it}.")))
+        {
+            let newest = tested[tested.len() - 1];
             bail!(
                 "hostd's SDK is not tested with {name} {version}, which could make the same ids in every call; run `go get \
-                 {name}@{tested}`"
+                 {name}@{newest}`"
             );
         }
     }
