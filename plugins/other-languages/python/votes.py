@@ -7,10 +7,10 @@ import re
 import struct
 from collections.abc import Callable, Iterator
 
-import wit_world
+import wit
 from componentize_py_types import Err
-from wit_world.imports import events, state
-from wit_world.imports.types import (
+from wit.imports.hostd.plugin_v0_1 import events, state
+from wit.imports.hostd.plugin_v0_1.types import (
     Access,
     Argument,
     ArgumentKind,
@@ -135,7 +135,8 @@ WRITES: dict[str, Callable[..., list[Token]]] = {"visit": visit, "forget": forge
 READS: dict[str, Callable[..., list[Token]]] = {"visits": visits, "top": top}
 
 
-class WitWorld(wit_world.WitWorld):
+@wit.guest
+class Votes(wit.WorldExports):
     """The functions that hostd calls. If a command raises `Err`, it is rejected, and hostd drops its writes."""
 
     def describe(self) -> Description:

@@ -98,7 +98,8 @@ await check(cluster, "node-cluster");
 await cluster.close();
 
 for (const { host, port } of addresses) {
-  const client = new Redis({ host, port, lazyConnect: true, connectionName: "check" });
+  // Only RESP2 has the subscriber mode that is checked below. The cluster's client has the default, RESP3.
+  const client = new Redis({ host, port, protocol: 2, lazyConnect: true, connectionName: "check" });
   await client.connect();
   await check(client, `io:${port}`);
   const pipeline = client.pipeline();
