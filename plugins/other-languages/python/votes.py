@@ -7,7 +7,6 @@ import re
 import struct
 from collections.abc import Callable, Iterator
 
-import wit
 from componentize_py_types import Err
 from wit.imports.hostd.plugin_v0_1 import events, state
 from wit.imports.hostd.plugin_v0_1.types import (
@@ -30,6 +29,8 @@ from wit.imports.hostd.plugin_v0_1.types import (
     Token_Text,
     WatchedPart,
 )
+
+import wit
 
 INTEGER_MAX = 2**63 - 1
 
