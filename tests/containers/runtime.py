@@ -87,7 +87,8 @@ class Engine:
         self.work, self.programs = work, programs
         self._hosts = itertools.count(2)
         libraries = re.findall(r"(/\S+) \(0x", run("ldd", programs / "hostd", programs / "hostctl"))
-        self.files = {path: Path(path) for path in [*libraries, "/dev/null", "/dev/urandom"]}
+        # Without its cache, the loader misses a library in an unusual place, such as that of a newer GCC.
+        self.files = {path: Path(path) for path in [*libraries, "/etc/ld.so.cache", "/dev/null", "/dev/urandom"]}
         self.files |= {f"/usr/local/bin/{name}": programs / name for name in ("hostd", "hostctl")}
         self.files["/usr/local/lib/hostd/plugins"] = plugins
         # A bridge without a hardware address takes that of a port, and changes it when that container ends.
