@@ -7,9 +7,10 @@ import re
 import struct
 from collections.abc import Callable, Iterator
 
+import wit_world
 from componentize_py_types import Err
-from wit.imports.hostd.plugin_v0_1 import events, state
-from wit.imports.hostd.plugin_v0_1.types import (
+from wit_world.imports import events, state
+from wit_world.imports.types import (
     Access,
     Argument,
     ArgumentKind,
@@ -29,8 +30,6 @@ from wit.imports.hostd.plugin_v0_1.types import (
     Token_Text,
     WatchedPart,
 )
-
-import wit
 
 INTEGER_MAX = 2**63 - 1
 
@@ -136,8 +135,7 @@ WRITES: dict[str, Callable[..., list[Token]]] = {"visit": visit, "forget": forge
 READS: dict[str, Callable[..., list[Token]]] = {"visits": visits, "top": top}
 
 
-@wit.guest
-class Votes(wit.WorldExports):
+class WitWorld(wit_world.WitWorld):
     """The functions that hostd calls. If a command raises `Err`, it is rejected, and hostd drops its writes."""
 
     def describe(self) -> Description:

@@ -110,6 +110,8 @@ impl Release {
         })?;
         hostctl.args(["plugin", "build", path, "--out"]).arg(&file);
         hostctl.env("CARGO_TARGET_DIR", self.tree.target());
+        // The releases up to 0.6.0 refuse a later Go.
+        hostctl.env("GOTOOLCHAIN", "go1.26.0");
         run::run(hostctl.current_dir(&self.tree.root))?;
         Ok(file)
     }
