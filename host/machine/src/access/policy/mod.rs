@@ -3,6 +3,7 @@
 //!
 //! It must not know: frontends, certificates, clocks, the state. An identity is a name here.
 
+mod alphanumeric;
 mod end_users;
 mod reach;
 mod refusal;

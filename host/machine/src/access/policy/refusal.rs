@@ -8,6 +8,7 @@ use hostd_protocol::ROOT;
 use hostd_protocol::cause::NotAllowed;
 use hostd_protocol::text::one_line;
 
+use super::alphanumeric::is_alphanumeric;
 use super::{Action, EVERY_END_USER, EVERY_PLUGIN, JWT_PREFIX, SUBJECT, covers};
 
 /// The identity that all clients share that have no name of their own.
@@ -217,8 +218,8 @@ fn typed(path: &[u8]) -> Option<&str> {
 }
 
 /// A path for a shell.
-fn quoted(path: &str) -> String {
-    let bare = |of: char| of.is_alphanumeric() || "/.:_-@%+=,".contains(of);
+pub(super) fn quoted(path: &str) -> String {
+    let bare = |of: char| is_alphanumeric(of) || "/.:_-@%+=,".contains(of);
     if path.chars().all(bare) {
         path.to_owned()
     } else {

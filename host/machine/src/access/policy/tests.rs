@@ -1,4 +1,4 @@
-use super::refusal::shown;
+use super::refusal::{quoted, shown};
 use super::*;
 
 pub(super) fn policy(lines: &[&str]) -> Policy {
@@ -304,4 +304,10 @@ fn a_rule_that_could_not_be_written_is_refused() {
         grant: Grant::Read("/foo/".into()),
     };
     assert!(check(&rule).is_err());
+}
+
+#[test]
+fn a_letter_of_a_newer_unicode_is_quoted_with_every_compiler() {
+    assert_eq!(quoted("straße/北京"), "straße/北京");
+    assert_eq!(quoted("a/\u{3d000}"), "'a/\u{3d000}'");
 }
