@@ -110,9 +110,10 @@ impl ReplicaInner {
                 PeerResponse::ClientOutcomes(outcomes, writer.into_cost())
             }
             PeerRequest::ReadIndex => {
-                self.followers.reads_at(from);
                 let deadline = Instant::now() + cluster.config().timing.election_max * 2;
-                PeerResponse::ReadIndex(self.reads.read_index_once(deadline).await?)
+                let index = self.reads.read_index_once(deadline).await?;
+                self.followers.reads_at(from, index);
+                PeerResponse::ReadIndex(index)
             }
             PeerRequest::Change { change, within } => {
                 self.changes.change(change, until(within)).await?;

@@ -1,7 +1,8 @@
 //! Decides when the leader's next message goes to a follower. A message costs both nodes about the same whatever is in
 //! it, so two kinds wait for a moment and become part of a later one:
 //!
-//! - A message that only reports a commit waits for the next entry, which reports it too.
+//! - A message that only reports a commit waits for the next entry, which reports it too, or for a read at the follower that
+//!   must see the committed entry.
 //! - A *spare* follower, whose last answer came after the commit, gets a message every few milliseconds, with all entries
 //!   since the one before. If another node stalls, the spare follower's next answer comes before the commit, and it gets
 //!   entries at once again. ("Thrifty" replication: Moraru et al., SOSP 2013.)
@@ -16,7 +17,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    task::{Context, Poll, ready},
+    task::{Context, Poll, Waker, ready},
     time::Duration,
 };
 
@@ -43,27 +44,50 @@ type Request = AppendEntriesRequest<TypeConfig>;
 pub(crate) struct Followers {
     /// Tells the index of the last committed entry.
     committed: Box<dyn Fn() -> u64 + Send + Sync>,
-    last_reads: Mutex<BTreeMap<NodeId, Instant>>,
+    reads: Mutex<BTreeMap<NodeId, Reads>>,
+}
+
+/// The reads of one follower's clients.
+#[derive(Default)]
+struct Reads {
+    last: Option<Instant>,
+    /// The highest read index that the follower was given.
+    index: u64,
+    /// The task that holds back a commit, and the index of the commit that it has sent before.
+    holder: Option<(Waker, u64)>,
 }
 
 impl Followers {
     pub(crate) fn new(committed: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         Self {
             committed: Box::new(committed),
-            last_reads: Mutex::default(),
+            reads: Mutex::default(),
         }
     }
 
-    /// Notes that a client reads at this follower.
-    pub(crate) fn reads_at(&self, node: NodeId) {
-        self.last_reads.lock().insert(node, Instant::now());
+    /// Notes that a client reads at this follower, and waits until that has applied the entry `index`.
+    pub(crate) fn reads_at(&self, node: NodeId, index: u64) {
+        let mut reads = self.reads.lock();
+        let reads = reads.entry(node).or_default();
+        reads.last = Some(Instant::now());
+        reads.index = reads.index.max(index);
+        if let Some((holder, _)) = reads.holder.take_if(|(_, reported)| index > *reported) {
+            holder.wake();
+        }
     }
 
     fn has_readers(&self, node: NodeId) -> bool {
-        let reads = self.last_reads.lock();
-        reads
-            .get(&node)
-            .is_some_and(|last| last.elapsed() < READS_FOR)
+        let last = self.reads.lock().get(&node).and_then(|reads| reads.last);
+        last.is_some_and(|last| last.elapsed() < READS_FOR)
+    }
+
+    /// Whether a read at this follower waits for a later commit than `reported`. If not, the task is woken when one does.
+    fn read_waits(&self, node: NodeId, reported: u64, context: &Context<'_>) -> bool {
+        let mut reads = self.reads.lock();
+        let reads = reads.entry(node).or_default();
+        let waits = reads.index > reported;
+        reads.holder = (!waits).then(|| (context.waker().clone(), reported));
+        waits
     }
 
     /// Paces Raft's requests to a follower. Call the returned function with the last index that each answer confirms,
@@ -76,6 +100,9 @@ impl Followers {
         let is_spare = Arc::<AtomicBool>::default();
         let paced = Paced {
             requests: requests.fuse(),
+            followers: Arc::clone(&self),
+            node,
+            reported: 0,
             is_spare: Arc::clone(&is_spare),
             waits: Waits::First,
             timer: Box::pin(sleep(Duration::ZERO)),
@@ -97,6 +124,10 @@ impl Followers {
 /// entries that it has by then. It matches answers by log ID, so a request without entries needs none.
 pub(crate) struct Paced<S> {
     requests: Fuse<S>,
+    followers: Arc<Followers>,
+    node: NodeId,
+    /// The commit index in the last request that was sent.
+    reported: u64,
     is_spare: Arc<AtomicBool>,
     waits: Waits,
     timer: Pin<Box<Sleep>>,
@@ -127,6 +158,16 @@ impl<S: Stream<Item = Request> + Unpin> Stream for Paced<S> {
     type Item = Request;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Request>> {
+        let request = ready!(self.poll_request(context));
+        if let Some(commit) = request.as_ref().and_then(|it| it.leader_commit.as_ref()) {
+            self.reported = commit.index();
+        }
+        Poll::Ready(request)
+    }
+}
+
+impl<S: Stream<Item = Request> + Unpin> Paced<S> {
+    fn poll_request(&mut self, context: &mut Context<'_>) -> Poll<Option<Request>> {
         let is_spare = self.is_spare.load(Ordering::Relaxed);
         if matches!(self.waits, Waits::Rest) {
             if is_spare {
@@ -155,7 +196,9 @@ impl<S: Stream<Item = Request> + Unpin> Stream for Paced<S> {
         if !matches!(self.waits, Waits::Entry(_)) {
             return Poll::Pending;
         }
-        ready!(self.timer.as_mut().poll(context));
+        if !self.followers.read_waits(self.node, self.reported, context) {
+            ready!(self.timer.as_mut().poll(context));
+        }
         Poll::Ready(self.end_wait())
     }
 }
@@ -197,7 +240,7 @@ mod tests {
     ) -> (impl Stream<Item = Request> + Unpin, impl FnMut(u64)) {
         let followers = Arc::new(Followers::new(|| COMMITTED));
         if reads {
-            followers.reads_at(2);
+            followers.reads_at(2, 0);
         }
         let requests = (0..)
             .zip(sizes)
@@ -218,6 +261,27 @@ mod tests {
         assert_eq!(next(&mut paced).await, (0, Duration::ZERO));
         assert_eq!(next(&mut paced).await, (2, Duration::ZERO));
         assert_eq!(next(&mut paced).await, (4, COMMIT_DELAY));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_goes_as_soon_as_a_read_at_the_follower_needs_it() {
+        const READ_AFTER: Duration = Duration::from_millis(1);
+        // The first request reports the commit of entry 0, and the second that of entry 1.
+        for (node, index, wait) in [
+            (2, 1, READ_AFTER),
+            (2, 0, COMMIT_DELAY),
+            (3, 1, COMMIT_DELAY),
+        ] {
+            let followers = Arc::new(Followers::new(|| COMMITTED));
+            let requests = stream::iter([request(0, None), request(1, None)]);
+            let (mut paced, _) = Arc::clone(&followers).pace(2, requests.chain(stream::pending()));
+            assert_eq!(next(&mut paced).await, (0, Duration::ZERO));
+            tokio::spawn(async move {
+                sleep(READ_AFTER).await;
+                followers.reads_at(node, index);
+            });
+            assert_eq!(next(&mut paced).await, (1, wait));
+        }
     }
 
     #[tokio::test(start_paused = true)]
