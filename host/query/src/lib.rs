@@ -36,3 +36,4 @@ pub use explain::Explanation;
 pub use problem::QueryProblem;
 pub use queries::{PLANNER, Queries, Query};
 pub use run::{State, Stop, Usage};
+pub use value::sort_values;

@@ -10,15 +10,22 @@ use serde_json::Value;
 /// The decimals to which numbers are compared. A number with more counts as its whole part.
 const SCALE: u8 = 6;
 
-/// All texts and numbers of one output, such as the reply, a line for each.
+/// What one output, such as the reply, shows.
 #[derive(Default, PartialEq)]
-pub(super) struct Output(String);
+pub(super) struct Output {
+    /// All texts and numbers, a line for each.
+    text: String,
+    /// The values in the cursors of declared queries, in the value encoding.
+    sort_values: Vec<Vec<u8>>,
+}
 
 /// A scalar of a row, as outputs would have it.
 pub(super) struct Scalar {
     kind: Kind,
     /// The ways to write it. The first is that of typed JSON.
     forms: Vec<String>,
+    /// In the value encoding.
+    bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -36,9 +43,12 @@ enum Kind {
 impl Output {
     /// Adds a text, and also its contents if it is JSON, which has escapes, or a cursor.
     pub(super) fn add_text(&mut self, text: &str) {
-        self.0.extend([text, "\n"]);
+        self.text.extend([text, "\n"]);
         if let Some(position) = cursor::shown_by(text.as_bytes()) {
-            self.0.extend([&*String::from_utf8_lossy(&position), "\n"]);
+            self.text
+                .extend([&*String::from_utf8_lossy(&position), "\n"]);
+            let values = hostd_query::sort_values(&position);
+            self.sort_values.extend(values.map(<[u8]>::to_vec));
         }
         if text.starts_with(['{', '[', '"'])
             && let Ok(json) = serde_json::from_str(text)
@@ -58,7 +68,7 @@ impl Output {
             Value::Array(items) => items.iter().for_each(|it| self.add_json(it)),
             Value::Object(members) => {
                 for (name, value) in members {
-                    self.0.extend([name, "\n"]);
+                    self.text.extend([name, "\n"]);
                     self.add_json(value);
                 }
             }
@@ -83,27 +93,30 @@ impl Output {
     }
 
     pub(super) fn to_lowercase(&self) -> Self {
-        Self(self.0.to_lowercase())
+        Self {
+            text: self.text.to_lowercase(),
+            sort_values: self.sort_values.clone(),
+        }
     }
 
     /// Those that stand alone, or between letters as in `INV7`. The digits of a hash are none.
     pub(super) fn numbers(&self) -> Vec<i128> {
-        numbers(&self.0)
+        numbers(&self.text)
     }
 
     fn count(&self, text: &str) -> usize {
-        self.0.matches(text).count()
+        self.text.matches(text).count()
     }
 
     fn has_word(&self, word: &str) -> bool {
-        self.0.match_indices(word).any(|(at, _)| {
-            !self.0[..at].ends_with(char::is_alphanumeric)
-                && !self.0[at + word.len()..].starts_with(char::is_alphanumeric)
+        self.text.match_indices(word).any(|(at, _)| {
+            !self.text[..at].ends_with(char::is_alphanumeric)
+                && !self.text[at + word.len()..].starts_with(char::is_alphanumeric)
         })
     }
 
     fn words(&self) -> impl Iterator<Item = &str> {
-        words(&self.0)
+        words(&self.text)
     }
 }
 
@@ -127,7 +140,8 @@ impl Scalar {
             _ => (Kind::Number, Vec::new()),
         };
         let forms = std::iter::once(text).chain(others).collect();
-        Some(Self { kind, forms })
+        let bytes = bytes.to_vec();
+        Some(Self { kind, forms, bytes })
     }
 
     /// The value, if it is a number. It is comparable with [`Output::numbers`].
@@ -137,7 +151,15 @@ impl Scalar {
     }
 
     pub(super) fn occurs_in(&self, output: &Output) -> bool {
-        self.forms.iter().any(|it| output.0.contains(it))
+        self.forms.iter().any(|it| output.text.contains(it))
+    }
+
+    /// How often the cursors of an output have it. A bool or a variant has another encoding there.
+    pub(super) fn count_in_cursors(&self, output: &Output) -> usize {
+        let values = output.sort_values.iter();
+        values
+            .filter(|it| self.kind != Kind::Choice && **it == self.bytes)
+            .count()
     }
 
     /// Whether a text in lowercase has it as whole words.
@@ -148,6 +170,11 @@ impl Scalar {
     /// Whether the output `real` has this value, given that it becomes `marked` if the value is replaced by `mark`. A number
     /// differs from its mark by `step`.
     pub(super) fn flows(&self, (mark, step): (&Self, u8), real: &Output, marked: &Output) -> bool {
+        if self.count_in_cursors(marked) < self.count_in_cursors(real)
+            && mark.count_in_cursors(marked) > mark.count_in_cursors(real)
+        {
+            return true;
+        }
         let mut forms = self.forms.iter().zip(&mark.forms);
         let appears = |mark: &str| marked.count(mark) > real.count(mark);
         match self.kind {
@@ -219,6 +246,20 @@ mod tests {
         let mut output = Output::default();
         output.add_json(&serde_json::json!({"next": cursor::of_query(b"\x03\x06Aarhus\x01", 7)}));
         assert_eq!(output.count("Aarhus"), 1);
+    }
+
+    #[test]
+    fn a_number_flows_into_a_cursor_only_if_its_mark_takes_its_place() {
+        let page = |score: u8| {
+            let mut output = Output::default();
+            output.add_text(&cursor::of_query(&[0, 1, 1, score, 1, 1, 13], 7));
+            output
+        };
+        let scalar = |it| Scalar::new(&Schema::default(), &Type::U32, &[it], Dates::default());
+        let (score, mark) = (scalar(50).unwrap(), scalar(87).unwrap());
+        assert!(score.flows((&mark, 37), &page(50), &page(87)));
+        assert!(!score.flows((&mark, 37), &page(50), &page(60)));
+        assert!(!score.flows((&mark, 37), &page(60), &page(87)));
     }
 
     #[test]

@@ -348,11 +348,14 @@ impl<'a> Check<'a> {
         let numbers: BTreeSet<_> = real.outputs.values().flat_map(Output::numbers).collect();
         let may_have_sum = real.ran.outcome.is_ok() && !numbers.is_empty();
         let is_suspect = |scalar: &Scalar| {
+            let mut outputs = real.outputs.values();
+            let is_in_cursor = outputs.clone().any(|it| scalar.count_in_cursors(it) > 0);
             let may_be_shown = match scalar.number() {
-                Some(it) => (may_have_sum || numbers.contains(&it)) && !sent_numbers.contains(&it),
-                None => real.outputs.values().any(|it| scalar.occurs_in(it)),
+                Some(it) if sent_numbers.contains(&it) => false,
+                Some(it) => is_in_cursor || may_have_sum || numbers.contains(&it),
+                None => is_in_cursor || outputs.any(|it| scalar.occurs_in(it)),
             };
-            may_be_shown && !scalar.is_word_in(&known)
+            may_be_shown && !scalar.is_word_in(&known) && scalar.count_in_cursors(&known) == 0
         };
         let mut suspects = Vec::new();
         for hidden in all {
