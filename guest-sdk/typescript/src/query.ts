@@ -8,6 +8,7 @@ import { type Plan, native } from "./native";
 import { checkOptions } from "./options";
 import type { Shape } from "./shape";
 import type { TableDefinition } from "./table";
+import { type Check, PropertyChecks } from "./table/lost";
 import { type Fields, type Page, Type, type Values, plain, t } from "./types";
 
 /** A `SELECT` with the arguments `A`, whose rows have the type `Row`. */
@@ -30,6 +31,8 @@ export class DeclaredQuery<Args = never, Result = unknown> {
   declare readonly inferred: (args: Args) => Result;
   /** @internal The hash of its name, once the plugin lists it. */
   id: number | undefined = undefined;
+  /** @internal Refuses the misspelt name of an optional argument, which would turn its filter off. */
+  check: Check | undefined = undefined;
   /** @internal */
   readonly args: Shape;
   /** @internal */
@@ -66,6 +69,7 @@ export function listQueries(queries: Record<string, DeclaredQuery>): void {
   for (const [name, declared] of Object.entries(queries)) {
     if (!unlisted.delete(declared)) throw new TypeError(`'${name}' is listed twice in \`queries\`, or is no query`);
     declared.id = hash(utf8(name)) | 0;
+    declared.check = new PropertyChecks(`the query '${name}'`, false).of(declared.args);
     planOf(declared.result);
   }
   for (const { sql } of unlisted) throw new TypeError(`add this query to \`queries\` of the plugin: ${sql.trim()}`);
@@ -127,8 +131,9 @@ for (const trap of ["set", "has", "ownKeys", "getOwnPropertyDescriptor", "define
 
 const results = new WeakMap<object, Undecoded>();
 
-export function runQuery({ id, args, result, returns }: DeclaredQuery, values: unknown = {}): unknown {
+export function runQuery({ id, check, args, result, returns }: DeclaredQuery, values: unknown = {}): unknown {
   if (id === undefined) throw new TypeError("declare a query outside of all functions, and run it in a command");
+  check?.(values);
   let encoded: Uint8Array;
   try {
     encoded = encodeValue(args, values);

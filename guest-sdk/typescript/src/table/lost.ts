@@ -59,14 +59,15 @@ function isMisspelt(one: string, other: string): boolean {
 export type Check = (value: unknown, before?: object) => void;
 
 /**
- * Makes the checks of a table's rows for undeclared properties. Plugins rely on those being left out, as in
+ * Makes the checks of a table's rows, or a query's arguments, for undeclared properties. Plugins rely on those being left out, as in
  * `insert({ ...args, id })`. So unless the table is strict, only the misspelt name of a field that is not set is an error.
  */
 export class PropertyChecks {
   private readonly containers = new Map<Shape, Check>();
 
   constructor(
-    private readonly table: string,
+    /** Such as `the table 'orders'`. */
+    private readonly owner: string,
     private readonly isStrict: boolean,
   ) {}
 
@@ -121,7 +122,7 @@ export class PropertyChecks {
     );
     if (meant === undefined && !this.isStrict) return;
     const advice = meant === undefined ? "declare it" : `name it \`${meant}\``;
-    throw new TypeError(`the table '${this.table}' would lose the property \`${property}\`; ${advice}, or leave it out`);
+    throw new TypeError(`${this.owner} would lose the property \`${property}\`; ${advice}, or leave it out`);
   }
 }
 

@@ -98,7 +98,7 @@ export class Rows extends ReadRows {
     // A name that the author has written as a literal is the same string as the property's.
     this.index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]) as Rows["index"];
     listed.add(layout.name);
-    const checks = new PropertyChecks(layout.name, isStrict || layout.isStrict);
+    const checks = new PropertyChecks(`the table '${layout.name}'`, isStrict || layout.isStrict);
     const checkNew = (this.checkNew = checks.of(layout.row));
     const checked = (write: Rows["put"]) => (checkNew ? (row: object) => (checkNew(row), write(row)) : write);
     this.insert = checked(native.insertRow.bind(whole));
