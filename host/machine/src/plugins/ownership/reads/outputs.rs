@@ -24,8 +24,6 @@ pub(super) struct Scalar {
     kind: Kind,
     /// The ways to write it. The first is that of typed JSON.
     forms: Vec<String>,
-    /// In the value encoding.
-    bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -99,6 +97,15 @@ impl Output {
         }
     }
 
+    pub(super) fn has_cursor(&self) -> bool {
+        !self.sort_values.is_empty()
+    }
+
+    /// How often its cursors have a value, which is in the value encoding.
+    pub(super) fn count_in_cursors(&self, value: &[u8]) -> usize {
+        self.sort_values.iter().filter(|it| *it == value).count()
+    }
+
     /// Those that stand alone, or between letters as in `INV7`. The digits of a hash are none.
     pub(super) fn numbers(&self) -> Vec<i128> {
         numbers(&self.text)
@@ -140,8 +147,7 @@ impl Scalar {
             _ => (Kind::Number, Vec::new()),
         };
         let forms = std::iter::once(text).chain(others).collect();
-        let bytes = bytes.to_vec();
-        Some(Self { kind, forms, bytes })
+        Some(Self { kind, forms })
     }
 
     /// The value, if it is a number. It is comparable with [`Output::numbers`].
@@ -154,14 +160,6 @@ impl Scalar {
         self.forms.iter().any(|it| output.text.contains(it))
     }
 
-    /// How often the cursors of an output have it. A bool or a variant has another encoding there.
-    pub(super) fn count_in_cursors(&self, output: &Output) -> usize {
-        let values = output.sort_values.iter();
-        values
-            .filter(|it| self.kind != Kind::Choice && **it == self.bytes)
-            .count()
-    }
-
     /// Whether a text in lowercase has it as whole words.
     pub(super) fn is_word_in(&self, lowercase: &Output) -> bool {
         (self.forms.iter()).any(|it| lowercase.has_word(&it.to_lowercase()))
@@ -170,11 +168,6 @@ impl Scalar {
     /// Whether the output `real` has this value, given that it becomes `marked` if the value is replaced by `mark`. A number
     /// differs from its mark by `step`.
     pub(super) fn flows(&self, (mark, step): (&Self, u8), real: &Output, marked: &Output) -> bool {
-        if self.count_in_cursors(marked) < self.count_in_cursors(real)
-            && mark.count_in_cursors(marked) > mark.count_in_cursors(real)
-        {
-            return true;
-        }
         let mut forms = self.forms.iter().zip(&mark.forms);
         let appears = |mark: &str| marked.count(mark) > real.count(mark);
         match self.kind {
@@ -249,17 +242,11 @@ mod tests {
     }
 
     #[test]
-    fn a_number_flows_into_a_cursor_only_if_its_mark_takes_its_place() {
-        let page = |score: u8| {
-            let mut output = Output::default();
-            output.add_text(&cursor::of_query(&[0, 1, 1, score, 1, 1, 13], 7));
-            output
-        };
-        let scalar = |it| Scalar::new(&Schema::default(), &Type::U32, &[it], Dates::default());
-        let (score, mark) = (scalar(50).unwrap(), scalar(87).unwrap());
-        assert!(score.flows((&mark, 37), &page(50), &page(87)));
-        assert!(!score.flows((&mark, 37), &page(50), &page(60)));
-        assert!(!score.flows((&mark, 37), &page(60), &page(87)));
+    fn numbers_are_found_in_a_cursor_also_after_a_null() {
+        let mut output = Output::default();
+        output.add_text(&cursor::of_query(&[0, 1, 1, 50, 1, 0], 7));
+        let counts = [&[50][..], &[], &[1]].map(|it| output.count_in_cursors(it));
+        assert_eq!(counts, [1, 1, 0]);
     }
 
     #[test]

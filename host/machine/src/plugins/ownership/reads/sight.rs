@@ -70,6 +70,20 @@ impl<'a> Suspect<'a> {
     }
 }
 
+/// What the caller has sent, and its own name and claims.
+struct Known {
+    lowercase: Output,
+    sent_numbers: Vec<i128>,
+}
+
+impl Known {
+    fn has(&self, Suspect { scalar, bytes, .. }: &Suspect<'_>) -> bool {
+        (scalar.number()).is_some_and(|it| self.sent_numbers.contains(&it))
+            || scalar.is_word_in(&self.lowercase)
+            || self.lowercase.count_in_cursors(bytes) > 0
+    }
+}
+
 /// What the mark of one suspect does to a call.
 enum Effect {
     /// It reaches the output with this name.
@@ -99,10 +113,18 @@ impl<'a> Check<'a> {
             outputs: Outputs::new(),
         };
         real.outputs = self.outputs(real.ran, &real);
-        let suspects = self.suspects(&hidden, &real, sent);
+        let known = self.known(sent);
+        let numbers: BTreeSet<_> = real.outputs.values().flat_map(Output::numbers).collect();
+        let may_have_sum = real.ran.outcome.is_ok() && !numbers.is_empty();
+        let may_be_shown = |scalar: &Scalar| match scalar.number() {
+            Some(it) => may_have_sum || numbers.contains(&it),
+            None => real.outputs.values().any(|it| scalar.occurs_in(it)),
+        };
+        let suspects = self.suspects(&hidden, |it| may_be_shown(&it.scalar) && !known.has(it));
         // One try clears all suspects of most calls. A group that changes an output is split by field, and then halved.
         let (mut groups, mut reruns) = (vec![Vec::from_iter(&suspects)], 0);
-        let (mut settled, mut steers) = (BTreeSet::new(), BTreeMap::new());
+        let mut settled = self.check_cursors(&hidden, &real, &known)?;
+        let mut steers = BTreeMap::new();
         while let Some(mut group) = groups.pop() {
             group.retain(|it| !settled.contains(&it.column()));
             let Some(&first) = group.first() else {
@@ -142,11 +164,89 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
+    /// Reports the hidden values in the cursors of declared queries, and returns their tables and fields.
+    fn check_cursors<'h>(
+        &mut self,
+        hidden: &'h [Hidden<'h>],
+        real: &Real<'_>,
+        known: &Known,
+    ) -> Result<BTreeSet<(&'h str, &'h str)>, Fault>
+    where
+        'a: 'h,
+    {
+        let mut shown = BTreeSet::new();
+        for (place, output) in real.outputs.iter().filter(|it| it.1.has_cursor()) {
+            let is_suspect =
+                |it: &Suspect<'_>| output.count_in_cursors(&it.bytes) > 0 && !known.has(it);
+            let mut suspects = self.suspects(hidden, is_suspect);
+            suspects.sort_by_key(Suspect::column);
+            for own in suspects.chunk_by(|one, other| one.column() == other.column()) {
+                let column = own[0].column();
+                if let Some(reason) = self.lack_of_fuel() {
+                    self.add(column.0, None, BreachKind::Unchecked { reason });
+                } else if let Some(found) = self.find_in_cursor(own, hidden, (real, place))? {
+                    shown.insert(column);
+                    let (field, place) = (column.1.to_owned(), place.clone());
+                    self.report(&found.hidden.row, BreachKind::Shown { field, place });
+                }
+            }
+        }
+        Ok(shown)
+    }
+
+    /// Of some suspects of one field, the first whose mark takes its place in a cursor. A single mark would move its row away from
+    /// the page's end. So the field gets a mark with the same step in all hidden rows, which then keep their order.
+    fn find_in_cursor<'s, 'h>(
+        &mut self,
+        suspects: &'s [Suspect<'h>],
+        hidden: &'h [Hidden<'h>],
+        (real, place): (&Real<'_>, &str),
+    ) -> Result<Option<&'s Suspect<'h>>, Fault>
+    where
+        'a: 'h,
+    {
+        let all = self.suspects(hidden, |it| it.column() == suspects[0].column());
+        let (all, mut left) = (Vec::from_iter(&all), Vec::from_iter(suspects));
+        for step in STEPS {
+            let mut state = self.marked(&all, std::iter::repeat(step), true)?;
+            let ran = self.run_call(&mut state)?;
+            let marked = self.outputs(&ran, real).remove(place).unwrap_or_default();
+            let change = |value: &[u8]| {
+                (marked.count_in_cursors(value)).cmp(&real.outputs[place].count_in_cursors(value))
+            };
+            left.retain(|it| {
+                let mark = it.mark(step, true);
+                change(&it.bytes).is_lt() && mark.is_some_and(|mark| change(&mark).is_gt())
+            });
+            for suspect in &left {
+                if self.is_allowed_in(suspect.hidden, &mut state)? {
+                    return Ok(None);
+                }
+            }
+            if left.is_empty() {
+                break;
+            }
+        }
+        Ok(left.first().copied())
+    }
+
+    /// A mark can make the row public, or the caller's own. Then the call is right to show it.
+    fn is_allowed_in(&mut self, hidden: &Hidden<'_>, state: &mut Writes) -> Result<bool, Fault> {
+        let value = state
+            .get(&hidden.row.key)
+            .cloned()
+            .flatten()
+            .unwrap_or_default();
+        Ok(self.ask(hidden.rule, (&hidden.row, &value), None, state)? == Verdict::Allowed)
+    }
+
     /// Texts get both kinds of marks: a call can cut off a mark inside a text, and an equal row can take the place of one without.
     fn changes_outputs(&mut self, group: &[&Suspect<'_>], real: &Real<'_>) -> Result<bool, Fault> {
         let has_text = group.iter().any(|it| it.is_text());
         for keeps_text in [false, true].into_iter().take(1 + usize::from(has_text)) {
-            let ran = self.run_call(&mut self.marked(group, STEPS[0], keeps_text)?)?;
+            // Equal steps would cancel out in a difference.
+            let steps = (STEPS[0]..STEPS[0] + 64).cycle();
+            let ran = self.run_call(&mut self.marked(group, steps, keeps_text)?)?;
             if self.outputs(&ran, real) != real.outputs {
                 return Ok(true);
             }
@@ -325,16 +425,7 @@ impl<'a> Check<'a> {
         outputs
     }
 
-    fn suspects<'h>(
-        &self,
-        all: &'h [Hidden<'h>],
-        real: &Real<'_>,
-        sent: &[ByteBuf],
-    ) -> Vec<Suspect<'h>>
-    where
-        'a: 'h,
-    {
-        let (schema, dates) = (self.installed.plugin.schema(), self.view.schema_dates());
+    fn known(&self, sent: &[ByteBuf]) -> Known {
         let mut known = Output::default();
         for argument in sent {
             known.add_bytes(argument);
@@ -344,19 +435,22 @@ impl<'a> Check<'a> {
             known.add_text(identity);
             known.add_text(claims.as_ref().map_or("", |it| &it.json));
         }
-        let known = known.to_lowercase();
-        let numbers: BTreeSet<_> = real.outputs.values().flat_map(Output::numbers).collect();
-        let may_have_sum = real.ran.outcome.is_ok() && !numbers.is_empty();
-        let is_suspect = |scalar: &Scalar| {
-            let mut outputs = real.outputs.values();
-            let is_in_cursor = outputs.clone().any(|it| scalar.count_in_cursors(it) > 0);
-            let may_be_shown = match scalar.number() {
-                Some(it) if sent_numbers.contains(&it) => false,
-                Some(it) => is_in_cursor || may_have_sum || numbers.contains(&it),
-                None => is_in_cursor || outputs.any(|it| scalar.occurs_in(it)),
-            };
-            may_be_shown && !scalar.is_word_in(&known) && scalar.count_in_cursors(&known) == 0
-        };
+        Known {
+            lowercase: known.to_lowercase(),
+            sent_numbers,
+        }
+    }
+
+    /// The wanted values of hidden rows, except for those of public fields.
+    fn suspects<'h>(
+        &self,
+        all: &'h [Hidden<'h>],
+        is_wanted: impl Fn(&Suspect<'h>) -> bool,
+    ) -> Vec<Suspect<'h>>
+    where
+        'a: 'h,
+    {
+        let (schema, dates) = (self.installed.plugin.schema(), self.view.schema_dates());
         let mut suspects = Vec::new();
         for hidden in all {
             let mut count = 0;
@@ -367,14 +461,15 @@ impl<'a> Check<'a> {
                 |field, ty, bytes| {
                     count += 1;
                     if !hidden.rule.frees(See, &field.name) {
-                        suspects.push(Suspect {
-                            scalar: Scalar::new(schema, ty, bytes, dates).filter(is_suspect)?,
+                        let suspect = Suspect {
+                            scalar: Scalar::new(schema, ty, bytes, dates)?,
                             hidden,
                             position: count - 1,
                             field: &field.name,
                             ty,
                             bytes: bytes.to_vec(),
-                        });
+                        };
+                        suspects.extend(Some(suspect).filter(&is_wanted));
                     }
                     None
                 },
@@ -387,12 +482,10 @@ impl<'a> Check<'a> {
     fn marked(
         &self,
         suspects: &[&Suspect<'_>],
-        step: u8,
+        mut steps: impl Iterator<Item = u8>,
         keeps_text: bool,
     ) -> Result<Writes, Fault> {
         let (schema, mut writes) = (self.installed.plugin.schema(), Writes::new());
-        // Equal steps would cancel out in a difference.
-        let mut steps = (step..step + 64).cycle();
         for own in suspects.chunk_by(|one, other| std::ptr::eq(one.hidden, other.hidden)) {
             let Hidden { row, value, .. } = own[0].hidden;
             let table = row.layout.table();
@@ -427,7 +520,7 @@ impl<'a> Check<'a> {
         real: &Real<'_>,
     ) -> Result<Effect, Fault> {
         let (schema, dates) = (self.installed.plugin.schema(), self.view.schema_dates());
-        let (Hidden { row, rule, .. }, scalar) = (suspect.hidden, &suspect.scalar);
+        let scalar = &suspect.scalar;
         let code = |ran: &Ran| ran.outcome.as_ref().err().map(|it| it.code.clone());
         let mut places = Vec::from_iter(&real.outputs);
         for step in STEPS
@@ -438,7 +531,7 @@ impl<'a> Check<'a> {
             let Some(mark) = mark.and_then(|it| Scalar::new(schema, suspect.ty, &it, dates)) else {
                 return Ok(Effect::None);
             };
-            let mut state = self.marked(&[suspect], step, keeps_text)?;
+            let mut state = self.marked(&[suspect], std::iter::once(step), keeps_text)?;
             let ran = self.run_call(&mut state)?;
             let marked = self.outputs(&ran, real);
             places.retain(|(place, real)| {
@@ -447,11 +540,7 @@ impl<'a> Check<'a> {
             if marked == real.outputs {
                 return Ok(Effect::None);
             }
-            // A mark can make the row public, or the caller's own. Then the call is right to show it.
-            let value = state.get(&row.key).cloned().flatten().unwrap_or_default();
-            if code(&ran) != code(real.ran)
-                || self.ask(*rule, (row, &value), None, &mut state)? == Verdict::Allowed
-            {
+            if code(&ran) != code(real.ran) || self.is_allowed_in(suspect.hidden, &mut state)? {
                 return Ok(Effect::Steers);
             }
             if places.is_empty() {
