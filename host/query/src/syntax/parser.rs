@@ -22,7 +22,11 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     ("with", "write a subquery, or run two queries"),
     ("distinct", "use GROUP BY"),
-    ("right full", "swap the tables, and use LEFT JOIN"),
+    ("right", "swap the tables, and use LEFT JOIN"),
+    (
+        "full",
+        "run a LEFT JOIN, and a second query with NOT EXISTS for the other table's remaining rows",
+    ),
     ("outer", "write LEFT JOIN"),
     ("cross natural using", "write JOIN … ON"),
     (

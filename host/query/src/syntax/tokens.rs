@@ -115,6 +115,9 @@ fn token(text: &str) -> Result<(Option<Token>, usize), String> {
             Token::Word(text[..word_bytes(text)].into()),
             word_bytes(text),
         ),
+        [b'~', ..] | [b'!', b'~', ..] => {
+            return Err("regular expressions are not supported; use LIKE".into());
+        }
         _ => {
             let symbol = SYMBOLS.into_iter().find(|symbol| text.starts_with(symbol));
             let symbol = symbol.ok_or("this sign is not supported; text has 'single' quotes, and names have \"double\" ones")?;

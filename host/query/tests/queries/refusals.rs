@@ -167,6 +167,11 @@ fn other_sql_is_refused_by_its_name() {
         ("select 1 from ‹(›select 1) x", "subquery"),
         ("select ‹cast›(id as text) from posts", "CAST"),
         ("select id‹:›:text from posts", "casts"),
+        ("select id from posts where title ‹~› 'a'", "use LIKE"),
+        (
+            "select 1 from posts ‹full› join users on true",
+            "NOT EXISTS",
+        ),
         ("select ‹upper›(title) from posts", "`upper`"),
         (
             "select 1 from posts where at > ‹now()›",
