@@ -65,7 +65,8 @@ impl Queries {
         let (mut tables, mut budget, mut ids) =
             (Tables::new(schema), Budget::new(), BTreeSet::new());
         let (mut all, mut problems) = (Vec::new(), Vec::new());
-        for declaration in queries {
+        let mut left = queries.into_iter();
+        while let Some(declaration) = left.next() {
             let id = hostd_schema::encoding::hash(&declaration.name);
             let prepared = if ids.insert(id) {
                 prepare(&declaration, &mut tables, &mut budget)
@@ -86,7 +87,11 @@ impl Queries {
                     plans,
                 }),
                 Err(Problem { at, message }) => {
-                    let message = shortened(&message, 1000).into_owned();
+                    let mut message = shortened(&message, 1000).into_owned();
+                    let is_last = budget.is_spent() || problems.len() + 1 == PROBLEMS_MAX;
+                    if is_last && left.len() > 0 {
+                        message.push_str(". The queries after this one are not checked yet");
+                    }
                     problems.push(QueryProblem {
                         query: name,
                         sql,
@@ -94,7 +99,7 @@ impl Queries {
                         message,
                         further: Vec::new(),
                     });
-                    if budget.is_spent() || problems.len() == PROBLEMS_MAX {
+                    if is_last {
                         break;
                     }
                 }

@@ -257,6 +257,18 @@ fn each_wrong_query_is_reported() {
 }
 
 #[test]
+fn a_long_list_of_wrong_queries_says_where_it_is_cut() {
+    let is_cut = |count| {
+        let query = |it| json!({"name": format!("q{it}"), "sql": "select x", "row": "u32", "arguments": record(""), "returns": "rows"});
+        let exported = json!({"planner": 1, "queries": Vec::from_iter((0..count).map(query))});
+        let first = Queries::new(&exported.to_string(), &schema(&blog())).unwrap_err();
+        assert_eq!(first.further.len(), 19);
+        first.further[18].message.ends_with("are not checked yet")
+    };
+    assert_eq!([is_cut(20), is_cut(21)], [false, true]);
+}
+
+#[test]
 fn a_scan_is_refused_with_the_index_that_avoids_it() {
     for (sql, arguments, advice) in [
         (
