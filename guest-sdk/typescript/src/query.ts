@@ -31,7 +31,7 @@ export class DeclaredQuery<Args = never, Result = unknown> {
   declare readonly inferred: (args: Args) => Result;
   /** @internal The hash of its name, once the plugin lists it. */
   id: number | undefined = undefined;
-  /** @internal Refuses the misspelt name of an optional argument, which would turn its filter off. */
+  /** @internal Refuses other properties if an argument is optional, because a typo in its name would turn its filter off. */
   check: Check | undefined = undefined;
   /** @internal */
   readonly args: Shape;
@@ -69,7 +69,8 @@ export function listQueries(queries: Record<string, DeclaredQuery>): void {
   for (const [name, declared] of Object.entries(queries)) {
     if (!unlisted.delete(declared)) throw new TypeError(`'${name}' is listed twice in \`queries\`, or is no query`);
     declared.id = hash(utf8(name)) | 0;
-    declared.check = new PropertyChecks(`the query '${name}'`, false).of(declared.args);
+    const hasOptional = declared.args.kind === "record" && declared.args.fields.some(({ shape }) => shape.kind === "option");
+    declared.check = new PropertyChecks(`the query '${name}'`, hasOptional).of(declared.args);
     planOf(declared.result);
   }
   for (const { sql } of unlisted) throw new TypeError(`add this query to \`queries\` of the plugin: ${sql.trim()}`);
