@@ -35,5 +35,4 @@ mod value;
 pub use explain::Explanation;
 pub use problem::QueryProblem;
 pub use queries::{PLANNER, Queries, Query};
-pub use run::{State, Stop, Usage};
-pub use value::sort_values;
+pub use run::{MadeCursor, State, Stop, Usage};

@@ -300,16 +300,6 @@ impl Value<'_> {
     }
 }
 
-/// The sort values at a cursor's position, in the value encoding and without NULLs. It ends at the first one that is malformed.
-pub fn sort_values(mut position: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || {
-        while *position.split_off_first()? == 0 {}
-        let content;
-        (content, position) = encoding::split_child(position)?;
-        Some(content)
-    })
-}
-
 /// As in an index: NULL is first, −0 equals 0, and NaN is last.
 impl Ord for Value<'_> {
     #[inline]

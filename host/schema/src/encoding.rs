@@ -15,7 +15,7 @@ pub mod key {
 
 /// The text of cursors.
 pub mod cursor {
-    pub use crate::layout::cursor::{MALFORMED, ends, of_query, position_in_query, shown_by};
+    pub use crate::layout::cursor::{MALFORMED, ends, of_query, position_in_query};
 }
 
 /// The value encoding of a scalar of a resolved type, from the text that an argument has.

@@ -71,6 +71,8 @@ pub(crate) struct Finished {
     pub(super) callees_fuel: u64,
     /// With those of its callees. No outcome depends on it.
     pub(crate) rows_read: u64,
+    /// Empty unless an ownership check has run it.
+    pub(crate) cursors: Vec<hostd_query::MadeCursor>,
     /// Whether it has failed in a way that ends the whole command, if it is a nested call.
     pub(super) is_fatal: bool,
     /// The task's, after its nested calls.
@@ -581,6 +583,7 @@ impl Instance {
         let HostState { scope, scratch, .. } = self.store.data_mut();
         scratch.end();
         let rows_read = scope.rows_read.take() + std::mem::take(&mut scratch.rows_read);
+        let cursors = std::mem::take(&mut scratch.cursors);
         let task = scope
             .task
             .take()
@@ -621,6 +624,7 @@ impl Instance {
             fuel,
             callees_fuel,
             rows_read,
+            cursors,
             is_fatal,
             nesting: task.nesting,
             time_use: task.time.used(),

@@ -39,6 +39,8 @@ pub(super) struct Join<'j, 'q> {
     pub(super) window: Window,
     /// The rows that an offset has yet to leave out. A step may take them off by skipping keys.
     pub(super) skip: Cell<u64>,
+    /// Otherwise it reads the rows that a total sums.
+    pub(super) may_read_totals: bool,
 }
 
 /// The keys of one step, for one row of the steps before it.
@@ -72,7 +74,7 @@ impl<'q> Join<'_, 'q> {
     /// For each aggregate, which number of a total it adds up, if the first step reads totals.
     pub(super) fn totals(&self) -> Option<(usize, &'q [usize])> {
         let totals = self.steps.first()?.access.totals.as_ref()?;
-        (!(totals.shows_parts && self.run.state.reads_rows))
+        (self.may_read_totals && !(totals.shows_parts && self.run.state.reads_rows))
             .then_some((totals.depth, &totals.numbers))
     }
 

@@ -1,4 +1,5 @@
 //! Runs a query: `join` and `fetch` read rows, `group` and `sort` collect them, `eval` computes values, and `output` encodes the result.
+//! `sources` serves ownership checks.
 //!
 //! Its fuel follows from the rows alone, never from where a node has them.
 
@@ -9,6 +10,7 @@ mod join;
 mod output;
 mod row;
 mod sort;
+mod sources;
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ops::Range;
@@ -20,6 +22,7 @@ use self::fetch::Fetcher;
 use self::join::{Join, Window};
 use self::row::{Env, find_field};
 use self::sort::Sorter;
+pub use self::sources::MadeCursor;
 use crate::program::{Expr, Program};
 use crate::queries::Query;
 use crate::value::Value;
@@ -46,6 +49,8 @@ pub struct State<'a> {
     pub space_of: &'a dyn Fn(&[u8]) -> [u8; 5],
     /// Is told of each range that is read.
     pub on_read: Option<OnRead<'a>>,
+    /// Is told what the cursor of a page shows, which takes fuel. It needs `reads_rows`.
+    pub on_cursor: Option<&'a dyn Fn(MadeCursor)>,
     /// Whether each reference leads to a row. A command may break that until it ends.
     pub references_hold: bool,
     /// Whether values must come from rows, also where an index has them. Ownership checks see only rows.
@@ -298,6 +303,7 @@ impl<'q> Run<'q> {
             steps,
             window: Window::default(),
             skip: 0.into(),
+            may_read_totals: true,
         };
         (join(early), join(late))
     }

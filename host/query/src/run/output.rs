@@ -183,7 +183,11 @@ impl<'q> Run<'q> {
                 value.push_tagged(&mut bytes);
             }
             self.spend(8 * bytes.len())?;
-            next = Some(cursor::of_query(&bytes, origin).into());
+            let text = cursor::of_query(&bytes, origin);
+            if let Some(tell) = self.state.on_cursor {
+                tell(self.made_cursor(&text, number, env)?);
+            }
+            next = Some(text.into());
             Ok(Flow::Stop)
         })?;
         end_child(out, start);

@@ -25,6 +25,16 @@ pub(super) struct Row<'q> {
     pub(super) hint: Cell<usize>,
 }
 
+impl Row<'_> {
+    #[inline]
+    pub(super) fn primary_key(&self) -> &[u8] {
+        match self.order.index {
+            Some(_) => &self.value,
+            None => &self.key[self.parts_at..],
+        }
+    }
+}
+
 /// What expressions can see, the innermost first.
 pub(super) struct Env<'e, 'q> {
     slot: usize,
@@ -177,12 +187,7 @@ impl<'q> Run<'q> {
     #[inline(never)]
     fn fetch<'r>(&self, slot: usize, row: &'r Row<'_>) -> Ran<&'r SmallBytes> {
         let table = &self.program.slots[slot].table;
-        let primary_key = if row.order.index.is_some() {
-            &row.value[..]
-        } else {
-            &row.key[row.parts_at..]
-        };
-        self.fetcher(slot).fetch(primary_key, &row.record)?;
+        self.fetcher(slot).fetch(row.primary_key(), &row.record)?;
         let record = row.record.get().ok_or_else(|| {
             self.fail(format_args!(
                 "has met an index entry of the table '{}' without its row",

@@ -174,6 +174,7 @@ fn pages_have_each_row_once_and_a_closed_page_has_the_same() {
         let mut generator = Generator::new(1000 + seed);
         let (schema, rows) = (generator.schema(), generator.rows());
         let mut data = Data::new(&stored(&schema, &rows));
+        data.reads_rows = seed % 3 == 0;
         for _ in 0..QUERIES / 2 {
             let query = generator.query();
             let (whole, arguments) = declared(&generator, &schema, (&query, ""), false, false);

@@ -6,6 +6,7 @@
 )]
 
 mod answers;
+mod cursors;
 mod generate;
 mod generated;
 mod plans;

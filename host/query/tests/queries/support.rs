@@ -2,7 +2,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use hostd_protocol::{PluginDescription, Rejection, RejectionCode};
-use hostd_query::{Queries, Query, QueryProblem, State, Stop, Usage};
+use hostd_query::{MadeCursor, Queries, Query, QueryProblem, State, Stop, Usage};
 use hostd_schema::{Dates, Fields, Layouts, Schema, Total, Type};
 use hostd_store::{Layers, ReadSet, Revision, Store, Writes, space_prefix};
 use serde_json::{Value, json};
@@ -159,6 +159,7 @@ pub(crate) struct Ran {
     pub(crate) rows_read: u64,
     pub(crate) fuel: u64,
     pub(crate) reads: ReadSet,
+    pub(crate) cursor: Option<MadeCursor>,
 }
 
 impl Data {
@@ -184,11 +185,14 @@ impl Data {
             .encode_json(&declared.arguments, arguments, Dates::default())
             .unwrap();
         self.layers.reads = self.is_live.then(Box::default);
+        let cursor = Cell::new(None);
+        let on_cursor = |made| cursor.set(Some(made));
         let state = State {
             layers: &self.layers,
             writes: &self.writes,
             space_of: &|_| space_prefix(1),
             on_read: None,
+            on_cursor: self.reads_rows.then_some(&on_cursor),
             references_hold: self.writes.is_empty(),
             reads_rows: self.reads_rows,
             memory_bytes_max: self.memory_bytes_max,
@@ -213,6 +217,7 @@ impl Data {
             })?;
         Ok(Ran {
             json: schema.value_json(result, &bytes, Dates::default()).unwrap(),
+            cursor: cursor.take(),
             rows_read: usage.rows_read,
             fuel: self.fuel - usage.fuel,
             reads: self

@@ -82,11 +82,6 @@ pub fn position_in_query(text: &[u8], order: u32) -> Result<Vec<u8>, &'static st
     }
 }
 
-/// The bytes that a client can read in a cursor of any kind.
-pub fn shown_by(text: &[u8]) -> Option<Vec<u8>> {
-    decode(text).map(|(position, _)| position)
-}
-
 /// The two cursors of `FROM.TO`, `.TO` or `FROM`.
 pub fn ends(text: &[u8]) -> [Option<&[u8]>; 2] {
     let mut ends = text.splitn(2, |byte| *byte == b'.');

@@ -397,6 +397,23 @@ impl<'a> Selection<'a> {
         cursor::encode(&self.position(passed), self.origin())
     }
 
+    /// The fields whose values are in the cursor behind a key. An entry can end with its row's primary key.
+    pub fn fields_in_cursor(&self, passed: &[u8]) -> Vec<&str> {
+        let names = |order: &'a Order| {
+            (0..order.parts.len()).map(move |part| self.layout.name_of(order, part))
+        };
+        let (mut rest, mut fields) = (&passed[self.fixed..], Vec::new());
+        let own = names(self.order).skip(self.fixed_parts);
+        for name in own.chain(names(&self.layout.orders[0])) {
+            let Some(length) = key::part_bytes(rest) else {
+                break;
+            };
+            fields.extend((rest[0] != key::NONE).then_some(name));
+            rest = &rest[length..];
+        }
+        fields
+    }
+
     /// Narrows the range to the page of a client's cursor. Returns the cursor at which that page ends, if it names one.
     pub fn turn_to<'c>(&mut self, text: &'c [u8]) -> Result<Option<&'c [u8]>, &'static str> {
         let [from, to] = cursor::ends(text);

@@ -115,6 +115,7 @@ fn run(bytes: &[u8]) {
         writes: &ROWS,
         space_of: &|_| space_prefix(1),
         on_read: None,
+        on_cursor: None,
         references_hold: true,
         reads_rows: false,
         memory_bytes_max: 1 << 20,

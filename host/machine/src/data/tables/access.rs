@@ -53,6 +53,8 @@ pub(crate) struct Scratch {
     pub(super) rules: Rules,
     /// Whether an index cannot stand in for its rows, because an ownership check must see them.
     pub(super) must_read_rows: bool,
+    /// Those of the running command's pages, if an ownership check runs it.
+    pub(crate) cursors: Vec<hostd_query::MadeCursor>,
     pub(super) loops: Loops,
     pub(super) premature: Premature,
     /// Whether one of these two must know the writes of the running operation.

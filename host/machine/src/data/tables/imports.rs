@@ -1,6 +1,6 @@
 //! The imports `wit/tables.wit`, `wit/relations.wit` and `wit/queries.wit`: rows, indexes, sequences, references and declared queries.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use hostd_protocol::Access::{self, Read, Write};
@@ -66,12 +66,14 @@ pub(crate) fn add_declared_queries(interface: &mut Interface<'_>) -> wasmtime::R
         let query = queries.by_id(id);
         let query = query.ok_or_else(|| trapped("the plugin used a query that its schema does not list; add it to the plugin's `queries`"))?;
         let (follows_deletion, on_read) = (scratch.premature.has_deletion(), scratch.premature.declared_query());
-        let memory = RefCell::new(Charge::default());
+        let (memory, cursor) = (RefCell::new(Charge::default()), Cell::new(None));
+        let on_cursor = |made| cursor.set(Some(made));
         let state = hostd_query::State {
             layers: &task.layers,
             writes: &scope.writes,
             space_of: &|table| space_prefix(task.databases.get().space_of(table)),
             on_read: follows_deletion.then_some(&on_read),
+            on_cursor: task.is_checked.then_some(&on_cursor),
             references_hold: scope.writes.is_empty() && !task.migrating,
             reads_rows: task.is_checked,
             // The plugin needs the other half for its copy of the result.
@@ -83,6 +85,7 @@ pub(crate) fn add_declared_queries(interface: &mut Interface<'_>) -> wasmtime::R
         let result = query.run(&scope.buffer, &state, &mut usage);
         drop(on_read);
         scratch.rows_read += usage.rows_read;
+        scratch.cursors.extend(cursor.take());
         store.set_fuel_left(usage.fuel);
         Ok((result.map_err(|stop| ends_command(stop.into()))?,))
     })

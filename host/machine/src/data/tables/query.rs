@@ -1,6 +1,7 @@
 //! Reads rows in the order of an index, and packs them as in `wit/tables.wit`.
 
 use hostd_protocol::{Rejection, RejectionCode};
+use hostd_query::MadeCursor;
 use hostd_schema::{Covering, Fields, Layout, Selection, project};
 use hostd_store::{Key, Layers, Scan, Span, Step, Value, Writes};
 
@@ -457,7 +458,32 @@ impl Tables<'_> {
         if !is_full && walk.next()?.is_none() {
             return Ok(rows.after(end.unwrap_or_default()));
         }
+        drop(walk);
         rows.bytes.truncate(bytes);
-        Ok(rows.after(selection.cursor(last.as_deref()).as_bytes()))
+        let text = selection.cursor(last.as_deref());
+        if let Some(last) = last.filter(|_| self.scratch.must_read_rows) {
+            self.note_cursor(&text, &selection, last)?;
+        }
+        Ok(rows.after(text.as_bytes()))
+    }
+
+    /// Tells an ownership check which fields of which row a cursor shows.
+    #[cold]
+    fn note_cursor(&mut self, text: &str, of: &Selection<'_>, last: Key) -> Result<(), Stop> {
+        let fields = of.fields_in_cursor(&last);
+        let row = match of.order.index {
+            None => last,
+            Some(_) => {
+                let primary_key = self.layers.get_with(self.writes, &last)?;
+                let primary_key = primary_key.unwrap_or_default();
+                Key::from([&self.space[..], of.layout.prefix(), &primary_key].concat())
+            }
+        };
+        let sources = fields.into_iter().map(|it| (row.clone(), it.to_owned()));
+        self.scratch.cursors.push(MadeCursor {
+            text: text.to_owned(),
+            sources: sources.collect(),
+        });
+        Ok(())
     }
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use hostd_protocol::{Reply, hex};
-use hostd_schema::encoding::cursor;
 use hostd_schema::{Dates, Schema, Type, decimal};
 use serde_json::Value;
 
@@ -15,8 +14,6 @@ const SCALE: u8 = 6;
 pub(super) struct Output {
     /// All texts and numbers, a line for each.
     text: String,
-    /// The values in the cursors of declared queries, in the value encoding.
-    sort_values: Vec<Vec<u8>>,
 }
 
 /// A scalar of a row, as outputs would have it.
@@ -39,15 +36,9 @@ enum Kind {
 }
 
 impl Output {
-    /// Adds a text, and also its contents if it is JSON, which has escapes, or a cursor.
+    /// Adds a text, and also its contents if it is JSON, which has escapes.
     pub(super) fn add_text(&mut self, text: &str) {
         self.text.extend([text, "\n"]);
-        if let Some(position) = cursor::shown_by(text.as_bytes()) {
-            self.text
-                .extend([&*String::from_utf8_lossy(&position), "\n"]);
-            let values = hostd_query::sort_values(&position);
-            self.sort_values.extend(values.map(<[u8]>::to_vec));
-        }
         if text.starts_with(['{', '[', '"'])
             && let Ok(json) = serde_json::from_str(text)
         {
@@ -93,17 +84,7 @@ impl Output {
     pub(super) fn to_lowercase(&self) -> Self {
         Self {
             text: self.text.to_lowercase(),
-            sort_values: self.sort_values.clone(),
         }
-    }
-
-    pub(super) fn has_cursor(&self) -> bool {
-        !self.sort_values.is_empty()
-    }
-
-    /// How often its cursors have a value, which is in the value encoding.
-    pub(super) fn count_in_cursors(&self, value: &[u8]) -> usize {
-        self.sort_values.iter().filter(|it| *it == value).count()
     }
 
     /// Those that stand alone, or between letters as in `INV7`. The digits of a hash are none.
@@ -111,7 +92,7 @@ impl Output {
         numbers(&self.text)
     }
 
-    fn count(&self, text: &str) -> usize {
+    pub(super) fn count(&self, text: &str) -> usize {
         self.text.matches(text).count()
     }
 
@@ -233,21 +214,6 @@ fn numbers(text: &str) -> Vec<i128> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_text_is_found_in_a_cursor() {
-        let mut output = Output::default();
-        output.add_json(&serde_json::json!({"next": cursor::of_query(b"\x03\x06Aarhus\x01", 7)}));
-        assert_eq!(output.count("Aarhus"), 1);
-    }
-
-    #[test]
-    fn numbers_are_found_in_a_cursor_also_after_a_null() {
-        let mut output = Output::default();
-        output.add_text(&cursor::of_query(&[0, 1, 1, 50, 1, 0], 7));
-        let counts = [&[50][..], &[], &[1]].map(|it| output.count_in_cursors(it));
-        assert_eq!(counts, [1, 1, 0]);
-    }
 
     #[test]
     fn numbers_are_found_in_text_but_not_in_hashes() {

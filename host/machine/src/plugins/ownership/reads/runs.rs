@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Claims, Outcome, Rejection, Reply};
+use hostd_query::MadeCursor;
 use hostd_schema::{Ownership, OwnershipAction};
 use hostd_store::{ReadSet, Writes};
 use serde_bytes::ByteBuf;
@@ -28,6 +29,7 @@ pub(super) struct Ran {
     pub(super) writes: Writes,
     pub(super) events: Vec<Event>,
     pub(super) reads: ReadSet,
+    pub(super) cursors: Vec<MadeCursor>,
     pub(super) has_replaced_database: bool,
     /// The first error in the plugin's output. Only that has the message of a panic.
     error: Option<String>,
@@ -242,6 +244,7 @@ impl Check<'_> {
                     writes: Writes::new(),
                     events: Vec::new(),
                     reads: ReadSet::default(),
+                    cursors: Vec::new(),
                     has_replaced_database: false,
                     error: None,
                 });
@@ -263,6 +266,7 @@ impl Check<'_> {
             outcome,
             writes: finished.writes,
             events: finished.events,
+            cursors: finished.cursors,
             reads: (finished.layers.reads).map_or_else(ReadSet::default, |it| it.into_inner()),
             error: (messages.find(|it| matches!(it.level, Level::Error))).map(|it| it.text),
         })

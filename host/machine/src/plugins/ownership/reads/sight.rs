@@ -77,10 +77,9 @@ struct Known {
 }
 
 impl Known {
-    fn has(&self, Suspect { scalar, bytes, .. }: &Suspect<'_>) -> bool {
+    fn has(&self, Suspect { scalar, .. }: &Suspect<'_>) -> bool {
         (scalar.number()).is_some_and(|it| self.sent_numbers.contains(&it))
             || scalar.is_word_in(&self.lowercase)
-            || self.lowercase.count_in_cursors(bytes) > 0
     }
 }
 
@@ -123,7 +122,7 @@ impl<'a> Check<'a> {
         let suspects = self.suspects(&hidden, |it| may_be_shown(&it.scalar) && !known.has(it));
         // One try clears all suspects of most calls. A group that changes an output is split by field, and then halved.
         let (mut groups, mut reruns) = (vec![Vec::from_iter(&suspects)], 0);
-        let mut settled = self.check_cursors(&hidden, &real, &known)?;
+        let mut settled = self.check_cursors(&hidden, &real, &known);
         let mut steers = BTreeMap::new();
         while let Some(mut group) = groups.pop() {
             group.retain(|it| !settled.contains(&it.column()));
@@ -164,70 +163,37 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    /// Reports the hidden values in the cursors of declared queries, and returns their tables and fields.
+    /// Reports the hidden values in the cursors that reach an output, and returns their tables and fields. Marks would not find
+    /// them, because a mark moves its row away from the page's end.
     fn check_cursors<'h>(
         &mut self,
         hidden: &'h [Hidden<'h>],
-        real: &Real<'_>,
+        real: &Real<'h>,
         known: &Known,
-    ) -> Result<BTreeSet<(&'h str, &'h str)>, Fault>
+    ) -> BTreeSet<(&'h str, &'h str)>
     where
         'a: 'h,
     {
+        let by_key: BTreeMap<_, _> = hidden.iter().map(|it| (&it.row.key, it)).collect();
         let mut shown = BTreeSet::new();
-        for (place, output) in real.outputs.iter().filter(|it| it.1.has_cursor()) {
-            let is_suspect =
-                |it: &Suspect<'_>| output.count_in_cursors(&it.bytes) > 0 && !known.has(it);
-            let mut suspects = self.suspects(hidden, is_suspect);
-            suspects.sort_by_key(Suspect::column);
-            for own in suspects.chunk_by(|one, other| one.column() == other.column()) {
-                let column = own[0].column();
-                if let Some(reason) = self.lack_of_fuel() {
-                    self.add(column.0, None, BreachKind::Unchecked { reason });
-                } else if let Some(found) = self.find_in_cursor(own, hidden, (real, place))? {
-                    shown.insert(column);
-                    let (field, place) = (column.1.to_owned(), place.clone());
-                    self.report(&found.hidden.row, BreachKind::Shown { field, place });
-                }
-            }
-        }
-        Ok(shown)
-    }
-
-    /// Of some suspects of one field, the first whose mark takes its place in a cursor. A single mark would move its row away from
-    /// the page's end. So the field gets a mark with the same step in all hidden rows, which then keep their order.
-    fn find_in_cursor<'s, 'h>(
-        &mut self,
-        suspects: &'s [Suspect<'h>],
-        hidden: &'h [Hidden<'h>],
-        (real, place): (&Real<'_>, &str),
-    ) -> Result<Option<&'s Suspect<'h>>, Fault>
-    where
-        'a: 'h,
-    {
-        let all = self.suspects(hidden, |it| it.column() == suspects[0].column());
-        let (all, mut left) = (Vec::from_iter(&all), Vec::from_iter(suspects));
-        for step in STEPS {
-            let mut state = self.marked(&all, std::iter::repeat(step), true)?;
-            let ran = self.run_call(&mut state)?;
-            let marked = self.outputs(&ran, real).remove(place).unwrap_or_default();
-            let change = |value: &[u8]| {
-                (marked.count_in_cursors(value)).cmp(&real.outputs[place].count_in_cursors(value))
+        for cursor in &real.ran.cursors {
+            let has_it = |(_, output): &(_, &Output)| output.count(&cursor.text) > 0;
+            let Some((place, _)) = real.outputs.iter().rfind(has_it) else {
+                continue;
             };
-            left.retain(|it| {
-                let mark = it.mark(step, true);
-                change(&it.bytes).is_lt() && mark.is_some_and(|mark| change(&mark).is_gt())
-            });
-            for suspect in &left {
-                if self.is_allowed_in(suspect.hidden, &mut state)? {
-                    return Ok(None);
+            for (key, field) in &cursor.sources {
+                let Some(&hidden) = by_key.get(key).filter(|it| !it.rule.frees(See, field)) else {
+                    continue;
+                };
+                let values = self.suspects(std::slice::from_ref(hidden), |it| it.field == field);
+                let is_known = !values.is_empty() && values.iter().all(|it| known.has(it));
+                if !is_known && shown.insert((hidden.row.table(), field.as_str())) {
+                    let (field, place) = (field.clone(), place.clone());
+                    self.report(&hidden.row, BreachKind::Shown { field, place });
                 }
             }
-            if left.is_empty() {
-                break;
-            }
         }
-        Ok(left.first().copied())
+        shown
     }
 
     /// A mark can make the row public, or the caller's own. Then the call is right to show it.
