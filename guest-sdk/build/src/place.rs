@@ -50,10 +50,13 @@ fn best_match(sql: &str, position: usize, source: &str) -> Option<(usize, usize)
             .rev()
             .zip(left.iter().rev())
             .take_while(|(one, other)| one == other);
+        // The text of one query can be the beginning of another's.
+        let ends_literal =
+            ahead == after.len() && right.get(ahead).is_some_and(|it| b"\"'`".contains(it));
         if ahead == 0 {
             0
         } else {
-            ahead + behind.count()
+            ahead + behind.count() + usize::from(ends_literal)
         }
     };
     let (bytes, at) = (0..source.len())
@@ -81,5 +84,12 @@ mod tests {
         let line = |word| best_match(sql, sql.find(word).unwrap(), source).map(|it| it.1);
         assert_eq!([line("titel"), line("articles")], [Some(3), Some(4)]);
         assert_eq!(best_match(sql, 0, "set"), None);
+    }
+
+    #[test]
+    fn a_query_is_not_taken_for_a_longer_one() {
+        let source =
+            "a(`select x from t limit 1`)\nb(`select x from t`)\nc(`select x from t limit 2`)";
+        assert_eq!(best_match("select x from t", 7, source).unwrap().1, 2);
     }
 }
