@@ -35,11 +35,8 @@ impl<'q> Run<'q> {
         Ok(MadeCursor { text, sources })
     }
 
-    /// Adds the fields from which an expression of a select has its value. Those that only choose rows are not among them.
+    /// Adds the fields from which an expression of a select has its value. Absent ones count too, but not those that only choose rows.
     fn trace(&self, expr: &Expr, select: usize, env: &Env<'_, 'q>, found: &mut Sources) -> Ran<()> {
-        if self.eval(expr, env)?.is_null() {
-            return Ok(());
-        }
         let parts = match expr {
             Expr::Column(column) => {
                 if let Some(row) = env.row(column.slot) {
@@ -61,15 +58,16 @@ impl<'q> Run<'q> {
             }
             Expr::Case(all) => self.shown_by_case(all, env)?,
             Expr::Coalesce(operands) => {
-                let has_value = |it: &&Expr| !self.eval(it, env).is_ok_and(|it| it.is_null());
-                Vec::from_iter(operands.iter().find(has_value))
+                let is_absent = |it: &&Expr| self.eval(it, env).is_ok_and(|it| it.is_null());
+                let absent = operands.iter().take_while(is_absent).count();
+                operands.iter().take(absent + 1).collect()
             }
             _ => expr.parts().0,
         };
         (parts.into_iter()).try_for_each(|part| self.trace(part, select, env, found))
     }
 
-    /// The chosen result. A constant tells which conditions hold instead, as in `case state when 'urgent' then 0 else 1 end`.
+    /// The chosen result. If all are constants, as in `case state when 'urgent' then 0 else 1 end`, they stand for the conditions.
     fn shown_by_case<'e>(&self, all: &'e [Expr], env: &Env<'_, 'q>) -> Ran<Vec<&'e Expr>> {
         let (branches, otherwise) = all.as_chunks::<2>();
         let (mut tested, mut chosen) = (Vec::new(), &otherwise[0]);
@@ -80,10 +78,9 @@ impl<'q> Run<'q> {
                 break;
             }
         }
-        Ok(match chosen {
-            Expr::Constant(_) => tested,
-            _ => vec![chosen],
-        })
+        let mut results = branches.iter().map(|[_, result]| result).chain(otherwise);
+        let are_constants = results.all(|it| matches!(it, Expr::Constant(_)));
+        Ok(if are_constants { tested } else { vec![chosen] })
     }
 
     /// Reads the rows of the current group again, because a group keeps only its first. A count shows no field.

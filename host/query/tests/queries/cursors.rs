@@ -36,7 +36,7 @@ fn a_cursor_shows_the_fields_that_its_values_are_made_of() {
         ("posts order by at desc", "posts/3.at posts/3.id"),
         ("posts order by state", "posts/1.id posts/1.state"),
         ("posts order by -price * 2", "posts/2.id posts/2.price"),
-        ("posts order by editor", "posts/2.id"),
+        ("posts order by editor", "posts/2.editor posts/2.id"),
         ("users order by bio desc", "users/0.bio users/0.id"),
         ("users order by lower(name)", "users/0.id users/0.name"),
         (
@@ -45,7 +45,7 @@ fn a_cursor_shows_the_fields_that_its_values_are_made_of() {
         ),
         (
             "users order by coalesce(bio, name) desc",
-            "users/2.id users/2.name",
+            "users/2.bio users/2.id users/2.name",
         ),
         (
             "posts p join users u on u.id = p.author order by u.name",
@@ -57,7 +57,7 @@ fn a_cursor_shows_the_fields_that_its_values_are_made_of() {
 }
 
 #[test]
-fn a_condition_is_shown_only_if_it_chooses_a_constant() {
+fn a_condition_is_shown_only_if_it_chooses_among_constants() {
     let by = |term| {
         sources(&format!(
             "posts order by case when price > 2 {term} end desc"
@@ -65,7 +65,7 @@ fn a_condition_is_shown_only_if_it_chooses_a_constant() {
     };
     assert_eq!(by("then title"), "posts/2.id posts/2.title");
     assert_eq!(by("then 1 else 0"), "posts/2.id posts/2.price");
-    assert_eq!(by("and false then title"), "posts/3.id");
+    assert_eq!(by("and false then title else ''"), "posts/3.id");
 }
 
 #[test]

@@ -408,7 +408,7 @@ impl<'a> Selection<'a> {
             let Some(length) = key::part_bytes(rest) else {
                 break;
             };
-            fields.extend((rest[0] != key::NONE).then_some(name));
+            fields.push(name);
             rest = &rest[length..];
         }
         fields
