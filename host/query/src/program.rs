@@ -225,8 +225,8 @@ pub(crate) enum Output {
     /// A field whose stored bytes are those of the result.
     Copy(Column),
     Record(Vec<([u8; 3], Output)>),
-    /// Absent if a left join has found no row for this slot.
-    IfJoined(usize, Box<Output>),
+    /// Absent if left joins have found no row for any of these slots.
+    IfJoined(Slots, Box<Output>),
     /// With the `01` of an option, or empty.
     Option(Box<Output>),
     /// All rows of a subquery.

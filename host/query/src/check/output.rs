@@ -7,7 +7,7 @@ use super::expression::Typed;
 use super::{Checked, Checker, Purpose};
 use crate::declaration::Returns;
 use crate::problem::{Place, alternatives};
-use crate::program::{Column, Encoding, Expr, Output};
+use crate::program::{Column, Encoding, Expr, Output, Slots};
 use crate::syntax::{self, Form, Item};
 use crate::value::Kind;
 
@@ -221,7 +221,7 @@ impl Checker<'_, '_> {
                 let joined = if is_optional {
                     self.left_joined(named)?
                 } else {
-                    None
+                    0
                 };
                 self.depth += 1;
                 let output = self.joined_record(joined, |checker| {
@@ -267,11 +267,11 @@ impl Checker<'_, '_> {
             ) if !self.has_column(name)
                 && let Ok(slot) = self.slot(name) =>
             {
-                let joined = Some(slot).filter(|slot| self.is_joined_alike(*slot));
+                let joined = Slots::from(self.is_joined_alike(slot)) << slot;
                 let record = self.joined_record(joined, |checker| {
                     checker.record((fields, target), &[], &[(slot, *at)], *at)
                 })?;
-                (record, joined.is_some() && self.can_be_missing(slot), *at)
+                (record, joined != 0 && self.can_be_missing(slot), *at)
             }
             (Filling::Expr(tree), _) => {
                 self.budget.spend(size(self.schema, target.ty), tree.at)?;
@@ -294,20 +294,21 @@ impl Checker<'_, '_> {
         Ok(output)
     }
 
-    /// The slot of all plain columns among the items of a record, if they have one and its row can be missing.
-    fn left_joined(&mut self, named: &[(&str, Place, &syntax::Expr)]) -> Checked<Option<usize>> {
-        let mut slots = Vec::new();
+    /// The slots of the plain columns among the items of a record, if the row of each can be missing. Otherwise none.
+    fn left_joined(&mut self, named: &[(&str, Place, &syntax::Expr)]) -> Checked<Slots> {
+        let mut slots = 0;
         for (.., expr) in named {
             if let Form::Column(table, name) = &expr.form
                 && (table.is_some() || self.has_column(name))
             {
-                slots.push(self.resolve(table.as_ref(), name)?.slot);
+                let slot = self.resolve(table.as_ref(), name)?.slot;
+                if !(self.can_be_missing(slot) && self.is_joined_alike(slot)) {
+                    return Ok(0);
+                }
+                slots |= 1 << slot;
             }
         }
-        slots.dedup();
-        Ok(slots.first().copied().filter(|slot| {
-            slots.len() == 1 && self.can_be_missing(*slot) && self.is_joined_alike(*slot)
-        }))
+        Ok(slots)
     }
 
     /// False if one group can have rows with and without the row of this slot, because the absent keys of both are equal.
@@ -319,19 +320,24 @@ impl Checker<'_, '_> {
         own.all(|scope| !scope.has_group_by || scope.grouped.contains(&slot))
     }
 
-    /// A record that is absent if the row of a slot is. Inside it, the row is there.
+    /// A record that is absent if the rows of some slots all are. Inside it, the row of a single slot is there.
     fn joined_record(
         &mut self,
-        slot: Option<usize>,
+        slots: Slots,
         record: impl FnOnce(&mut Self) -> Checked<Output>,
     ) -> Checked<Output> {
-        let Some(slot) = slot else {
-            return record(self);
+        let record = match slots.count_ones() {
+            0 => return record(self),
+            1 => {
+                let slot = slots.ilog2() as usize;
+                let is_left = std::mem::take(&mut self.program.slots[slot].is_left);
+                let record = record(self)?;
+                self.program.slots[slot].is_left = is_left;
+                record
+            }
+            _ => record(self)?,
         };
-        let is_left = std::mem::take(&mut self.program.slots[slot].is_left);
-        let record = record(self)?;
-        self.program.slots[slot].is_left = is_left;
-        Ok(Output::IfJoined(slot, record.into()))
+        Ok(Output::IfJoined(slots, record.into()))
     }
 
     fn value(&mut self, typed: Typed, target: Target<'_>, at: Place) -> Checked<Output> {

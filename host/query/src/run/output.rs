@@ -51,8 +51,8 @@ impl<'q> Run<'q> {
                     }
                 }
             }
-            Output::IfJoined(slot, record) => {
-                return Ok(env.row(*slot).is_some() && self.write(record, env, out)?);
+            Output::IfJoined(slots, record) => {
+                return Ok(env.has_any_row(*slots) && self.write(record, env, out)?);
             }
             Output::Option(inner) => {
                 out.push(1);

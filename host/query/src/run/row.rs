@@ -7,7 +7,7 @@ use hostd_store::{Key, SmallBytes};
 
 use super::fetch::Fetcher;
 use super::{KEY_FUEL, Ran, Run, Stop, VALUE_FUEL};
-use crate::program::Column;
+use crate::program::{Column, Slots};
 use crate::table::{Cover, Order};
 use crate::value::{Kind, Value};
 
@@ -92,6 +92,14 @@ impl<'e, 'q> Env<'e, 'q> {
             env = env.outer?;
         }
         env.row
+    }
+
+    #[inline]
+    pub(super) fn has_any_row(&self, mut slots: Slots) -> bool {
+        while slots != 0 && self.row(slots.trailing_zeros() as usize).is_none() {
+            slots &= slots - 1;
+        }
+        slots != 0
     }
 
     /// Copies the rows of some slots, and estimates their size.

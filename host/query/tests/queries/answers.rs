@@ -58,6 +58,23 @@ fn a_record_of_named_columns_is_absent_if_their_left_join_finds_no_row() {
 }
 
 #[test]
+fn a_record_of_several_left_joins_is_absent_if_none_finds_a_row() {
+    let sql = r#"select e.name as "people.editor", n.name as "people.next"
+        from posts p left join users e on e.id = p.editor left join users n on n.id = p.id - 1 and p.id = 2 order by p.id limit 9"#;
+    let people = json!({"option": record("editor: text?; next: text?")});
+    let row = json!({"record": [{"name": "people", "type": people}]});
+    let expected = [
+        json!({"editor": "Émile\0", "next": null}),
+        json!({"editor": null, "next": "bo"}),
+        Value::Null,
+    ];
+    assert_eq!(
+        run(sql, &row.to_string()),
+        Ok(json!(expected.map(|it| json!({"people": it}))))
+    );
+}
+
+#[test]
 fn a_group_with_and_without_joined_rows_has_its_record() {
     let row = json!({"record": [{"name": "by", "type": {"option": ty("bio: text?; posts: u32")}}]})
         .to_string();
