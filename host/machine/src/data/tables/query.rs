@@ -471,13 +471,12 @@ impl Tables<'_> {
     #[cold]
     fn note_cursor(&mut self, text: &str, of: &Selection<'_>, last: Key) -> Result<(), Stop> {
         let fields = of.fields_in_cursor(&last);
-        let row = match of.order.index {
-            None => last,
-            Some(_) => {
-                let primary_key = self.layers.get_with(self.writes, &last)?;
-                let primary_key = primary_key.unwrap_or_default();
-                Key::from([&self.space[..], of.layout.prefix(), &primary_key].concat())
-            }
+        let row = if of.order.index.is_some() {
+            let primary_key = self.layers.get_with(self.writes, &last)?;
+            let primary_key = primary_key.unwrap_or_default();
+            Key::from([&self.space[..], of.layout.prefix(), &primary_key].concat())
+        } else {
+            last
         };
         let sources = fields.into_iter().map(|it| (row.clone(), it.to_owned()));
         self.scratch.cursors.push(MadeCursor {
