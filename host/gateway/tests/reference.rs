@@ -514,6 +514,11 @@ fn versions_are_as_the_tables_say() {
     });
     let rules: BTreeSet<_> = rules.collect();
     assert!(!rules.is_empty());
-    let documented = table(UPGRADING_PAGE, "## Cluster versions");
-    assert_eq!(rules, documented.into_keys().collect());
+    // A row is for one version, or for a range such as `8 to 15`.
+    let rows = table(UPGRADING_PAGE, "## Cluster versions");
+    let documented = rows.keys().flat_map(|cell| {
+        let bounds = numbers(cell);
+        (bounds[0]..=bounds[bounds.len() - 1]).map(|version| version.to_string())
+    });
+    assert_eq!(rules, documented.collect());
 }
