@@ -49,6 +49,7 @@ use secrets::{pull, store};
 
 /// Runs the command line of this process. `version` is what `--version` prints.
 pub fn run(version: &'static str) -> ExitCode {
+    hostd_machine::serve_as_compiler();
     let Arguments { global, command } = command_line::read(version);
     if let Command::Call(_)
     | Command::Data(_)

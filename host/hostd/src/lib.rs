@@ -66,6 +66,7 @@ pub use config::{
 pub use environment::Environment;
 pub use hostd_gateway::{Connector, IpNetwork, Listeners, Origin, PublicUrl, Require, TcpFrontend};
 pub use hostd_jwt::{KeySource as JwtKeys, Provider as JwtProvider, Settings as JwtSettings};
+pub use hostd_machine::serve_as_compiler;
 pub use hostd_outbox as outbox;
 pub use node::{Node, NodeBuilder};
 pub use plugins::{PluginFile, load as load_plugins};

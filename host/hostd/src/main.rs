@@ -32,6 +32,7 @@ const EXIT_USAGE: u8 = 2;
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn main() -> ExitCode {
+    hostd::serve_as_compiler();
     let code = run();
     logging::flush();
     code

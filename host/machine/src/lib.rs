@@ -7,7 +7,8 @@
 //! This crate must not know: clocks, entropy, threads, sockets, async runtimes, consensus. Time
 //! and seed arrive inside the entry; the disk is a [`redb::StorageBackend`] given from outside;
 //! work that may run elsewhere ([`FlushJob`], [`Maintenance`], queries on a [`View`]) is handed out as values. Only compiled code is
-//! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there.
+//! kept in files of its own ([`Engine::keep_compiled`]): nothing depends on whether they are there. The compiler runs in a child
+//! process ([`serve_as_compiler`]), and its limits decide no outcome.
 //!
 //! The rows are kept by [`hostd_store`]. A feature's folder has its rows, and up to three modules with fixed names: `commands`
 //! changes them for the [`Machine`], `reads` has methods of [`View`], and `imports` has the functions that plugins call.
@@ -76,7 +77,7 @@ pub use plugins::ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowA
 pub use plugins::reads::PluginsReader;
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, DescriptionProblem, Engine, Event, Inspection, Plugin,
-    PluginError, UsageMetrics, is_name,
+    PluginError, UsageMetrics, is_name, serve_as_compiler,
 };
 pub use sites::reads::SitesReader;
 pub use state::deferred::{Deferred, DeferredChange, Fate};

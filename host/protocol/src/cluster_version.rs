@@ -53,8 +53,9 @@ pub const SUPPORTED: &[(&str, u32)] = &[
     ("48.0.12", 13),
     ("48.0.12", 14),
     (ANY_WASMTIME, 15),
-    // Not released yet.
     (ANY_WASMTIME, 16),
+    // Not released yet.
+    (ANY_WASMTIME, 17),
 ];
 
 /// What an identity has in place of wasmtime's version, from [`VERSION_OWN_METER`] on. Older programs print it.

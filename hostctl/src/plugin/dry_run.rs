@@ -134,7 +134,7 @@ pub(super) async fn run(
 fn may_have_checks(component: &[u8]) -> bool {
     let compiled = hostd_machine::Engine::new()
         .ok()
-        .and_then(|it| it.compile(component).ok());
+        .and_then(|it| it.try_compile(component).ok());
     compiled.is_none_or(|it| !it.ownership().is_empty())
 }
 

@@ -79,7 +79,7 @@ pub(crate) fn schema(directory: &Path) -> Result<hostd_schema::Schema, Exit> {
 pub(crate) fn compiled(directory: &Path) -> Result<std::sync::Arc<hostd_machine::Plugin>, Exit> {
     let built = build(directory, Options::default())?;
     let engine = hostd_testing::new_engine().map_err(|fault| Exit::Failed(fault.to_string()))?;
-    (engine.compile(&built.component)).map_err(|error| Exit::invalid(error.to_string()))
+    (engine.try_compile(&built.component)).map_err(|error| Exit::invalid(error.to_string()))
 }
 
 /// A plugin that is ready to be tested in this process.
@@ -100,7 +100,7 @@ pub(crate) fn for_tests(
         None => build(directory, Options::default())?.component,
     };
     let (engine, file) = (hostd_testing::engine(), file.unwrap_or(directory));
-    let compiled = engine.compile(&component);
+    let compiled = engine.try_compile(&component);
     let report = Report::by(&engine, &component)?.in_sources(file);
     if let Err(exit) = report.verdict(file) {
         report.print(global.output, file)?;

@@ -6,6 +6,7 @@ use hostd_plugin_build::wit;
 use hostd_project::write_file;
 use serde_json::json;
 use wit_bindgen_core::Files;
+use wit_bindgen_core::wit_parser::{Resolve, SourceMap};
 
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -64,7 +65,17 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
 }
 
 fn for_c(world: &str) -> Result<Files, Exit> {
-    let (mut resolve, world) = wit::parsed(world);
+    // The generator has another version of the parser than the rest of hostd.
+    let mut sources = SourceMap::new();
+    for (path, text) in wit::FILES {
+        sources.push_str(path, text);
+    }
+    let mut resolve = Resolve::default();
+    let group = sources.parse().map_err(|(_, error)| error);
+    let group = group.expect("the files of wit/ are valid");
+    let package = resolve.push_group(group).expect("wit/ refers to nothing");
+    let world = resolve.select_world(&[package], Some(world));
+    let world = world.expect("wit/world.wit has the world");
     let mut files = Files::default();
     wit_bindgen_c::Opts::default()
         .build()

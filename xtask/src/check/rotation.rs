@@ -56,7 +56,7 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::NODE,
-        "host/files host/gateway/src/boxed.rs host/gateway/src/gateway.rs host/gateway/src/lib.rs host/gateway/src/limits.rs \
+        "host/files host/subprocess host/gateway/src/boxed.rs host/gateway/src/gateway.rs host/gateway/src/lib.rs host/gateway/src/limits.rs \
          host/gateway/src/seldom.rs host/gateway/src/service.rs host/hostd/src host/version hostctl/src \
          tests/cluster/stories/replies",
     ),

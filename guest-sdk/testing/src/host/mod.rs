@@ -519,7 +519,7 @@ fn has_calls_to_record(view: &View, query: Query<'_>, fuel: u64) -> bool {
 pub(crate) fn compile(component: &[u8]) -> Result<Arc<Plugin>, String> {
     // For the next test, because the engine drops compiled code without references.
     static KEPT: Mutex<Vec<Arc<Plugin>>> = Mutex::new(Vec::new());
-    let plugin = engine().compile(component);
+    let plugin = engine().try_compile(component);
     let plugin = plugin.map_err(|error| format!("this is no plugin: {error}"))?;
     let mut kept = KEPT.lock();
     if !kept.iter().any(|other| Arc::ptr_eq(other, &plugin)) {

@@ -1,9 +1,12 @@
 //! Linux. The formats of `/proc` are in proc(5).
 
 use std::borrow::Cow;
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat};
 use rustix::io::Errno;
@@ -19,10 +22,34 @@ pub const ACCESS_ATTRIBUTES: &[(&str, &str)] = &[
     ("SELinux label", "security.selinux"),
 ];
 
-/// Whether this process cannot use `memfd_create`, which other processes on this system have. A seccomp filter can hide it.
-pub fn has_lost_memory_files() -> bool {
-    let file = rustix::fs::memfd_create("hostd", rustix::fs::MemfdFlags::CLOEXEC);
-    file.is_err_and(|error| error.kind() == std::io::ErrorKind::Unsupported)
+/// A command that starts this program again, without arguments of its own.
+pub fn own_program() -> std::io::Result<Command> {
+    let mut path = std::env::current_exe()?;
+    if !path.exists() {
+        // An upgrade has replaced the file.
+        path = "/proc/self/exe".into();
+    }
+    // If the dynamic loader was started by hand, that is the file, and its arguments come first.
+    let line = fs::read("/proc/self/cmdline")?;
+    let words: Vec<_> = line.split_inclusive(|byte| *byte == 0).collect();
+    let of_loader = words.len().saturating_sub(std::env::args_os().len());
+    let mut command = Command::new(path);
+    for word in words.iter().skip(1).take(of_loader) {
+        command.arg(OsStr::from_bytes(&word[..word.len() - 1]));
+    }
+    Ok(command)
+}
+
+/// The resident set size of this process.
+pub fn resident_bytes() -> Option<u64> {
+    bytes(&read("/proc/self/status"), "VmRSS")
+}
+
+/// Makes this process the kernel's first choice when memory runs out, and renames it, so that `pkill` for its parent spares it.
+/// It works all the same if that is refused.
+pub fn become_worker() {
+    let _ = rustix::thread::set_name(c"worker");
+    let _ = fs::write("/proc/self/oom_score_adj", "1000");
 }
 
 /// An empty file that is only in memory, and that only its owner can open.

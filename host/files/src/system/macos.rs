@@ -20,10 +20,19 @@ pub const ACCESS_ATTRIBUTES: &[(&str, &str)] = &[];
 /// `OPEN_MAX`, the limit of open files that is used if the kernel's is unknown.
 const OPEN_MAX: u64 = 10_240;
 
-/// False: no process has `memfd_create` here.
-pub fn has_lost_memory_files() -> bool {
-    false
+/// A command that starts this program again, without arguments of its own.
+pub fn own_program() -> std::io::Result<std::process::Command> {
+    std::env::current_exe().map(std::process::Command::new)
 }
+
+/// The resident set size of this process. It starts a program, unlike [`memory`].
+pub fn resident_bytes() -> Option<u64> {
+    let kib = output("ps", &["-o", "rss=", "-p", &std::process::id().to_string()]);
+    Some(kib.ok()?.parse::<u64>().ok()? << 10)
+}
+
+/// Changes nothing: macOS has no such settings.
+pub fn become_worker() {}
 
 /// An id that changes whenever the machine boots. Empty if it is unknown.
 pub fn boot_id() -> String {

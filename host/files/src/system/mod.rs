@@ -21,9 +21,9 @@ use linux as native;
 #[cfg(not(target_os = "linux"))]
 use macos as native;
 pub use native::{
-    ACCESS_ATTRIBUTES, account_id, allow_huge_pages, boot_id, cpu_seconds, create_unnamed,
-    fold_case, has_lost_memory_files, host_name, inherits_group, io_bytes, link_unnamed,
-    lower_priority, memory, memory_file, memory_limit, open_files_max,
+    ACCESS_ATTRIBUTES, account_id, allow_huge_pages, become_worker, boot_id, cpu_seconds,
+    create_unnamed, fold_case, host_name, inherits_group, io_bytes, link_unnamed, lower_priority,
+    memory, memory_file, memory_limit, open_files_max, own_program, resident_bytes,
 };
 use rustix::fs::{Mode, RawMode, Stat};
 

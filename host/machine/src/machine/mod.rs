@@ -192,9 +192,6 @@ impl Machine {
         let store = Store::open(backend, options)?;
         let (rows, checkpoint) = store.retained.newest();
         let state = State::load(&engine, rows, &checkpoint)?;
-        for installed in state.catalogue.installed() {
-            installed.plugin.prepare(state.system.cluster_version())?;
-        }
         Ok(Self::new(engine, store, state, &checkpoint))
     }
 

@@ -353,7 +353,7 @@ impl Replay {
     ///
     /// Ignores the checkpoint's cluster version, because the component is to run under the newest.
     pub fn compile(&self, component: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
-        match self.machine.engine.compile(component) {
+        match self.machine.engine.try_compile(component) {
             Ok(plugin) => Ok(Ok(plugin)),
             Err(CompileError::Plugin(error)) => Ok(Err(Rejection::new(
                 RejectionCode::InvalidArgument,

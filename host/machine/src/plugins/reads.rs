@@ -29,6 +29,12 @@ pub struct PluginsReader<'a> {
 }
 
 impl<'a> PluginsReader<'a> {
+    /// Whether a plugin keeps this version, so that the cluster has accepted it before.
+    pub fn keeps(&self, digest: &[u8; 32]) -> bool {
+        let mut records = self.view.catalogue.records();
+        records.any(|(_, record)| record.keeps(digest))
+    }
+
     /// Every plugin with its versions, sorted by name. This includes removed plugins whose state is kept.
     pub fn list(&self) -> Vec<PluginInfo> {
         let mut plugins: Vec<PluginInfo> = self

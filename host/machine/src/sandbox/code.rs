@@ -1,48 +1,80 @@
-//! The compiled code of a plugin, for each way of counting fuel and stack.
+//! The machine code of a plugin, from the code cache or from the compiler.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use hostd_protocol::cluster_version::VERSION_OWN_METER;
-use parking_lot::Mutex;
 use wasmtime::component::{Component, InstancePre, Linker};
 
-use super::code_cache::{CodeCache, Source};
-use super::compat::Legacy;
+use super::compiler::{self, Artifact, Attempt, Input};
 use super::errors::own_fault;
 use super::host::HostState;
 use super::source_lines::SourceLines;
-use super::{CompileError, meter, wasi};
-use crate::Fault;
+use super::{CompileError, Engine, PluginError};
+
+/// From this size on, the log says that a component is compiled: a start or a snapshot may wait for it.
+const LARGE_BYTES: usize = 4 << 20;
 
 /// Code from which instances are made.
 pub(super) struct Runnable {
     pub(super) linked: InstancePre<HostState>,
     pub(super) lines: Arc<SourceLines>,
-    /// False if wasmtime counts the fuel, also that of the instantiation.
-    pub(super) is_metered: bool,
     pub(super) instantiation_fuel: u64,
 }
 
-/// Metered code without its imports.
+/// Code without its imports.
 pub(super) struct Unlinked {
     pub(super) component: Component,
+    /// Whether its instances can be put back in place.
+    pub(super) resets: bool,
     lines: Arc<SourceLines>,
     instantiation_fuel: u64,
 }
 
 impl Unlinked {
-    /// Validates, rewrites and compiles a component.
+    /// Reads a file's code from the cache, or compiles it.
+    #[expect(unsafe_code, reason = "it vouches for native code")]
     pub(super) fn new(
-        (engine, cache): (&wasmtime::Engine, Option<&CodeCache>),
-        binary: &[u8],
-        lines: SourceLines,
+        engine: &Engine,
+        file: &[u8],
+        attempt: Attempt<'_>,
     ) -> Result<Self, CompileError> {
-        let metered =
-            meter::instrument(binary, meter::FEATURES, lines).map_err(CompileError::of_compiler)?;
+        let (wasmtime, cache) = (&engine.wasmtime, engine.code_cache.as_deref());
+        if let Some(artifact) = cache.and_then(|cache| cache.artifact(wasmtime, file)) {
+            // SAFETY: the cache returns only what it has got below.
+            match unsafe { Self::load(wasmtime, &artifact) } {
+                Ok(code) => return Ok(code),
+                Err(error) => tracing::warn!(%error, "compiled code cannot be used"),
+            }
+        }
+        if file.len() >= LARGE_BYTES {
+            let bytes = file.len();
+            tracing::info!(bytes, "compiling a large plugin, which can take minutes");
+        }
+        let input = Input {
+            file: file.to_vec().into(),
+            functions: cache.and_then(|cache| cache.functions(wasmtime, file)),
+        };
+        let output = compiler::compile(wasmtime, &input, attempt)?;
+        // SAFETY: this build has just made it, in this process or in a child. Cached functions in it come from the cache.
+        let code = unsafe { Self::load(wasmtime, &output.artifact) };
+        let code = code.map_err(|error| blame(wasmtime, &error))?;
+        if let Some(cache) = cache {
+            cache.keep(wasmtime, file, &output);
+        }
+        Ok(code)
+    }
+
+    /// wasmtime maps the code, and checks the component against the limits of its pool.
+    ///
+    /// # Safety
+    /// The compiler of this build must have made the artifact, and nothing may have changed it.
+    #[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
+    unsafe fn load(engine: &wasmtime::Engine, artifact: &Artifact) -> wasmtime::Result<Self> {
         Ok(Self {
-            component: Source::Metered(&metered).compile(engine, cache)?,
-            instantiation_fuel: metered.instantiation_fuel,
-            lines: Arc::new(metered.lines),
+            // SAFETY: the caller's promise. wasmtime itself refuses code that was made with other settings.
+            component: unsafe { Component::deserialize(engine, &artifact.code) }?,
+            resets: artifact.resets,
+            lines: Arc::new(artifact.lines.clone()),
+            instantiation_fuel: artifact.instantiation_fuel,
         })
     }
 
@@ -50,74 +82,16 @@ impl Unlinked {
         Ok(Runnable {
             linked: linker.instantiate_pre(&self.component)?,
             lines: Arc::clone(&self.lines),
-            is_metered: true,
             instantiation_fuel: self.instantiation_fuel,
         })
     }
 }
 
-/// All code of a plugin.
-pub(super) struct Code {
-    metered: Runnable,
-    legacy: Option<LegacyCode>,
-}
-
-/// Code that is compiled when an older cluster version first needs it.
-struct LegacyCode {
-    engine: Arc<Legacy>,
-    cache: Option<Arc<CodeCache>>,
-    /// The thread that compiles it holds the lock.
-    binary: Mutex<Vec<u8>>,
-    lines: Arc<SourceLines>,
-    runnable: OnceLock<Runnable>,
-}
-
-impl Code {
-    /// `binary` and `lines` are those from which `metered` was made.
-    pub(super) fn new(
-        (legacy, cache): (Option<&Arc<Legacy>>, Option<&Arc<CodeCache>>),
-        metered: Runnable,
-        binary: Vec<u8>,
-        lines: SourceLines,
-    ) -> Self {
-        let legacy = legacy.map(|legacy| LegacyCode {
-            engine: Arc::clone(legacy),
-            cache: cache.cloned(),
-            binary: Mutex::new(binary),
-            lines: Arc::new(lines),
-            runnable: OnceLock::new(),
-        });
-        Self { metered, legacy }
-    }
-
-    pub(super) fn runnable(&self, cluster_version: u32) -> Result<&Runnable, Fault> {
-        match &self.legacy {
-            Some(legacy) if cluster_version < VERSION_OWN_METER => legacy.runnable(),
-            _ => Ok(&self.metered),
-        }
-    }
-}
-
-impl LegacyCode {
-    fn runnable(&self) -> Result<&Runnable, Fault> {
-        let binary = self.binary.lock();
-        if let Some(runnable) = self.runnable.get() {
-            return Ok(runnable);
-        }
-        let host = self.engine.linker()?;
-        // The metered code has compiled, so the plugin is not to blame.
-        let component = match Source::Plain(&binary).compile(host.engine(), self.cache.as_deref()) {
-            Ok(component) => component,
-            Err(CompileError::Fault(fault)) => return Err(fault),
-            Err(CompileError::Plugin(problem)) => return Err(Fault::Engine(problem.to_string())),
-        };
-        let linked = wasi::linker(host, &component).and_then(|it| it.instantiate_pre(&component));
-        let linked = linked.map_err(|error| own_fault(&error))?;
-        Ok(self.runnable.get_or_init(|| Runnable {
-            linked,
-            lines: Arc::clone(&self.lines),
-            is_metered: false,
-            instantiation_fuel: 0,
-        }))
+/// Whose error it is that new code does not load. If the engine's settings do not fit this machine, it refuses even an empty
+/// component.
+fn blame(engine: &wasmtime::Engine, error: &wasmtime::Error) -> CompileError {
+    match Component::from_binary(engine, &wasm_encoder::Component::new().finish()) {
+        Ok(_) => CompileError::of_check(error, PluginError::Resources),
+        Err(error) => own_fault(&error).into(),
     }
 }

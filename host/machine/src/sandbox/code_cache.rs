@@ -10,14 +10,12 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use wasmtime::Config;
-use wasmtime::component::Component;
+use hostd_protocol::codec;
+use serde_bytes::ByteBuf;
+use wasmtime::Engine;
 
-use self::trusted::Trusted;
-use super::errors::own_fault;
-use super::incremental::{self, FunctionCache};
-use super::meter::Metered;
-use super::{CompileError, PluginError};
+use super::compiler::{Artifact, BUILD, Output};
+use super::incremental;
 
 /// How many files are kept, and their total size. The least recently used are removed. There are files for all plugins
 /// that a cluster can have, and for the versions that their state is being migrated to. The size leaves most of a node's spare
@@ -28,131 +26,64 @@ const BYTES_MAX: u64 = 256 << 20;
 /// Compiled code may use only this part of the free disk space, which the node needs for its data.
 const FREE_SHARE: u64 = 10;
 
-/// From this size on, the log says that a component is compiled: a start or a snapshot may wait for it.
-const LARGE_BYTES: usize = 4 << 20;
-
 /// Smaller components compile quickly, and have no language runtime that is worth a file of functions.
-const INCREMENTAL_BYTES_MIN: usize = 1 << 20;
-
-/// What is compiled.
-#[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
-    Metered(&'a Metered),
-    /// A component as it is.
-    Plain(&'a [u8]),
-}
-
-impl<'a> Source<'a> {
-    /// Compiles it, or reads it from the cache.
-    pub(super) fn compile(
-        self,
-        engine: &wasmtime::Engine,
-        cache: Option<&CodeCache>,
-    ) -> Result<Component, CompileError> {
-        match cache {
-            Some(cache) => cache.component(engine, self),
-            None => load_new(engine, &self.precompile(engine)?),
-        }
-    }
-
-    fn binary(self) -> &'a [u8] {
-        match self {
-            Self::Metered(metered) => metered.binary(),
-            Self::Plain(binary) => binary,
-        }
-    }
-
-    #[expect(unsafe_code, reason = "it vouches for native code")]
-    fn precompile(self, engine: &wasmtime::Engine) -> Result<Trusted, CompileError> {
-        let code = match self {
-            Self::Metered(metered) => metered.precompile(engine),
-            Self::Plain(binary) => engine.precompile_component(binary),
-        };
-        let code = code.map_err(CompileError::of_compiler)?;
-        // SAFETY: wasmtime has just made it. Cached functions in it have passed `CodeCache::read_verified`.
-        Ok(unsafe { Trusted::new(code) })
-    }
-}
+const INCREMENTAL_BYTES_MIN: usize = 512 << 10;
 
 /// The directory.
 pub(super) struct CodeCache {
     directory: PathBuf,
-    /// The engine's settings, if single functions are kept too.
-    incremental: Option<Config>,
+    /// Whether single functions are kept too.
+    is_incremental: bool,
 }
 
 impl CodeCache {
     pub(super) fn new(directory: PathBuf) -> Self {
         Self {
             directory,
-            incremental: None,
+            is_incremental: false,
         }
     }
 
     /// The same directory with incremental compilation.
-    pub(super) fn incremental(&self, config: Config) -> Self {
+    pub(super) fn incremental(&self) -> Self {
         Self {
             directory: self.directory.clone(),
-            incremental: Some(config),
+            is_incremental: true,
         }
     }
 
-    /// The compiled component, read or compiled and then written.
-    fn component(
-        &self,
-        engine: &wasmtime::Engine,
-        source: Source<'_>,
-    ) -> Result<Component, CompileError> {
-        let binary = source.binary();
-        let file = self.directory.join(name(engine, binary));
-        if let Some(component) = self.read(engine, &file) {
-            return Ok(component);
+    /// What [`CodeCache::keep`] has got for a plugin's file.
+    pub(super) fn artifact(&self, engine: &Engine, file: &[u8]) -> Option<Artifact> {
+        codec::decode(&self.read_verified(&self.artifact_path(engine, file))?).ok()
+    }
+
+    /// The compiled functions of similar plugins. `None` if this one is not compiled incrementally.
+    pub(super) fn functions(&self, engine: &Engine, file: &[u8]) -> Option<ByteBuf> {
+        let read = || self.read_verified(&self.functions_path(engine, file));
+        (self.is_incremental && file.len() >= INCREMENTAL_BYTES_MIN)
+            .then(|| read().unwrap_or_default().into())
+    }
+
+    /// Writes what the compiler has made of a plugin's file.
+    pub(super) fn keep(&self, engine: &Engine, file: &[u8], output: &Output) {
+        if let Some(functions) = &output.functions {
+            // The artifact is written next, and that reports a problem of the directory.
+            let _ = self.write(&self.functions_path(engine, file), functions);
         }
-        if binary.len() >= LARGE_BYTES {
-            let bytes = binary.len();
-            tracing::info!(bytes, "compiling a large plugin, which can take minutes");
-        }
-        let code = match (&self.incremental, source) {
-            (Some(config), Source::Metered(metered)) if binary.len() >= INCREMENTAL_BYTES_MIN => {
-                self.compile_incrementally(engine, config, metered)?
-            }
-            _ => source.precompile(engine)?,
-        };
-        let component = load_new(engine, &code)?;
-        if let Err(error) = self.write(&file, code.bytes()) {
+        let artifact = codec::encode(&output.artifact);
+        if let Err(error) = self.write(&self.artifact_path(engine, file), &artifact) {
             let directory = self.directory.display();
             tracing::warn!(%directory, %error, "compiled code is not kept: the next start takes longer");
         }
-        Ok(component)
     }
 
-    fn compile_incrementally(
-        &self,
-        engine: &wasmtime::Engine,
-        config: &Config,
-        metered: &Metered,
-    ) -> Result<Trusted, CompileError> {
-        let name = name(engine, incremental::imports(metered.binary()));
-        let file = self.directory.join(format!("functions-{name}"));
-        let functions = FunctionCache::decode(&self.read_verified(&file).unwrap_or_default());
-        let compiler = functions.engine(config.clone());
-        let code =
-            Source::Metered(metered).precompile(&compiler.map_err(|error| own_fault(&error))?)?;
-        if let Some(encoded) = functions.encode() {
-            // The component is written next, and that reports a problem of the directory.
-            let _ = self.write(&file, &encoded);
-        }
-        Ok(code)
+    fn artifact_path(&self, engine: &Engine, file: &[u8]) -> PathBuf {
+        self.directory.join(name(engine, file))
     }
 
-    #[expect(unsafe_code, reason = "it vouches for native code")]
-    fn read(&self, engine: &wasmtime::Engine, file: &Path) -> Option<Component> {
-        let code = self.read_verified(file)?;
-        // SAFETY: these are the bytes that `write` has got, and it gets only trusted code under a component's name.
-        let code = unsafe { Trusted::new(code) };
-        code.load(engine)
-            .inspect_err(|error| tracing::warn!(%error, "compiled code cannot be used"))
-            .ok()
+    fn functions_path(&self, engine: &Engine, file: &[u8]) -> PathBuf {
+        let name = name(engine, incremental::imports(file));
+        self.directory.join(format!("functions-{name}"))
     }
 
     /// The bytes as `write` wrote them: the digest tells damage, and nobody but this user can write into the file or the
@@ -229,47 +160,6 @@ impl CodeCache {
     }
 }
 
-/// Loads code that was just compiled. wasmtime maps it, and checks the component against the limits of its pool.
-fn load_new(engine: &wasmtime::Engine, code: &Trusted) -> Result<Component, CompileError> {
-    code.load(engine).map_err(|error| {
-        // It also checks that its settings fit this machine. If they do not, it refuses even an empty component.
-        let empty = wasm_encoder::Component::new().finish();
-        match Source::Plain(&empty)
-            .precompile(engine)
-            .map(|empty| empty.load(engine))
-        {
-            Ok(Ok(_)) => CompileError::of_check(&error, PluginError::Resources),
-            Ok(Err(error)) => own_fault(&error).into(),
-            Err(_) => own_fault(&error).into(),
-        }
-    })
-}
-
-#[expect(unsafe_code, reason = "wasmtime cannot tell whether code is its own")]
-mod trusted {
-    use wasmtime::component::Component;
-
-    /// Native code that this process may run.
-    pub(super) struct Trusted(Vec<u8>);
-
-    impl Trusted {
-        /// # Safety
-        /// wasmtime must have made these bytes, and nothing may have changed them.
-        pub(super) unsafe fn new(code: Vec<u8>) -> Self {
-            Self(code)
-        }
-
-        pub(super) fn bytes(&self) -> &[u8] {
-            &self.0
-        }
-
-        pub(super) fn load(&self, engine: &wasmtime::Engine) -> wasmtime::Result<Component> {
-            // SAFETY: see `new`. wasmtime itself refuses the code of another version, or of other settings.
-            unsafe { Component::deserialize(engine, &self.0) }
-        }
-    }
-}
-
 fn write_new(file: &Path, code: &[u8]) -> io::Result<()> {
     let mut options = OpenOptions::new();
     let mut file = options
@@ -286,9 +176,10 @@ fn is_own(metadata: &Metadata) -> bool {
     metadata.uid() == rustix::process::geteuid().as_raw() && metadata.mode() & 0o022 == 0
 }
 
-/// The name differs for each component, version of wasmtime and setting.
-fn name(engine: &wasmtime::Engine, binary: &[u8]) -> String {
+/// The name differs for each component, build of the sandbox and setting of wasmtime.
+fn name(engine: &Engine, binary: &[u8]) -> String {
     let mut compiler = DefaultHasher::new();
+    BUILD.hash(&mut compiler);
     engine.precompile_compatibility_hash().hash(&mut compiler);
     format!(
         "{}-{:016x}",
@@ -302,8 +193,8 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::sandbox::meter::{FEATURES, instrument};
-    use crate::sandbox::source_lines::SourceLines;
+    use crate::sandbox::code::Unlinked;
+    use crate::sandbox::compiler::Attempt;
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
 
@@ -312,45 +203,58 @@ mod tests {
         entries.map(|entry| entry.unwrap().path()).collect()
     }
 
-    #[test]
-    fn compiled_plugins_are_read_and_damaged_ones_compiled_again() {
-        let directory = tempfile::tempdir().unwrap();
-        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config()).unwrap();
-        let cache = CodeCache::new(directory.path().join("data/compiled"));
-        let file = cache.directory.join(name(&engine, COMPONENT));
-        assert!(cache.read(&engine, &file).is_none());
-        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
-        assert_eq!(files(&cache.directory), std::slice::from_ref(&file));
-        assert!(cache.read(&engine, &file).is_some());
+    fn compile(engine: &crate::Engine, component: &[u8]) -> Vec<u8> {
+        let code = Unlinked::new(engine, component, Attempt::Committed).unwrap();
+        code.component.serialize().unwrap()
+    }
 
-        let whole = fs::read(&file).unwrap();
-        for damaged in [0, blake3::OUT_LEN, whole.len() - 1] {
-            let mut bytes = whole.clone();
-            bytes[damaged] ^= 1;
-            fs::write(&file, &bytes).unwrap();
-            assert!(cache.read(&engine, &file).is_none(), "byte {damaged}");
-        }
-        fs::write(&file, &whole[..whole.len() / 2]).unwrap();
-        assert!(cache.read(&engine, &file).is_none());
-        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
-        assert_eq!(fs::read(&file).unwrap(), whole);
+    fn is_kept(engine: &crate::Engine) -> bool {
+        let cache = engine.code_cache.as_ref().unwrap();
+        cache.artifact(&engine.wasmtime, COMPONENT).is_some()
     }
 
     #[test]
-    fn incremental_compilation_reuses_functions_and_gives_the_code_of_a_node() {
+    fn compiled_plugins_are_read_and_damaged_ones_compiled_again() {
         let directory = tempfile::tempdir().unwrap();
-        let engine = crate::Engine::new().unwrap().wasmtime;
-        let mut config = crate::sandbox::engine::config();
-        // With several threads, a function is not always found: see `incremental`.
-        config.parallel_compilation(false);
-        let cache = CodeCache::new(directory.path().join("compiled")).incremental(config);
+        let compiled = directory.path().join("data/compiled");
+        let engine = crate::Engine::new().unwrap();
+        let engine = engine.keep_compiled(compiled.clone());
+        assert!(!is_kept(&engine));
+        compile(&engine, COMPONENT);
+        let [file] = &files(&compiled)[..] else {
+            panic!("not one file")
+        };
+        let written = fs::metadata(file).unwrap().ino();
+        compile(&engine, COMPONENT);
+        assert_eq!(fs::metadata(file).unwrap().ino(), written);
+
+        let whole = fs::read(file).unwrap();
+        for damaged in [0, blake3::OUT_LEN, whole.len() - 1] {
+            let mut bytes = whole.clone();
+            bytes[damaged] ^= 1;
+            fs::write(file, &bytes).unwrap();
+            assert!(!is_kept(&engine), "byte {damaged}");
+        }
+        fs::write(file, &whole[..whole.len() / 2]).unwrap();
+        assert!(!is_kept(&engine));
+        compile(&engine, COMPONENT);
+        assert_eq!(fs::read(file).unwrap(), whole);
+    }
+
+    #[test]
+    fn incremental_compilation_keeps_functions_and_gives_the_code_of_a_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let compiled = directory.path().join("compiled");
+        let node = crate::Engine::new().unwrap();
+        let engine = node.clone().keep_compiled(compiled.clone());
+        let engine = engine.with_incremental_compilation();
         let functions = || {
-            let mut files = files(&cache.directory).into_iter();
+            let mut files = files(&compiled).into_iter();
             files
                 .find(|it| it.to_string_lossy().contains("/functions-"))
                 .unwrap()
         };
-        let compile = |number: u32, padding: u8| {
+        let kept_bytes = |number: u32, padding: u8| {
             let padding = padding.to_string().repeat(INCREMENTAL_BYTES_MIN);
             let module = format!(
                 r#"(module (memory 1) (data "{padding}") (func (result i32) i32.const {number})
@@ -358,40 +262,37 @@ mod tests {
             );
             let mut component = wasm_encoder::ComponentBuilder::default();
             component.core_module_raw(None, &wat::parse_str(module).unwrap());
-            let metered =
-                instrument(&component.finish(), FEATURES, SourceLines::default()).unwrap();
-            let code = cache.component(&engine, Source::Metered(&metered));
-            let is_same =
-                code.unwrap().serialize().unwrap() == metered.precompile(&engine).unwrap();
+            let component = component.finish();
+            let is_same = compile(&engine, &component) == compile(&node, &component);
             assert!(is_same, "{number}");
-            fs::metadata(functions()).unwrap().ino()
+            fs::metadata(functions()).unwrap().len()
         };
-        // The file is replaced if a function was not in it.
-        let first = compile(1, 1);
-        assert_eq!(compile(1, 2), first);
-        assert_ne!(compile(1000, 2), first);
+        // The file grows only if the earlier functions were read from it.
+        let first = kept_bytes(1, 1);
+        let second = kept_bytes(2, 1);
+        assert!(second > first, "{first}, then {second}");
         fs::write(functions(), [0; 100]).unwrap();
-        compile(1000, 3);
+        assert!(kept_bytes(2, 3) < second);
     }
 
     #[test]
     fn code_that_others_could_have_written_is_not_run() {
         let directory = tempfile::tempdir().unwrap();
-        let engine = wasmtime::Engine::new(&crate::sandbox::engine::config()).unwrap();
-        let cache = CodeCache::new(directory.path().join("compiled"));
-        let file = cache.directory.join(name(&engine, COMPONENT));
-        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
-        let open = fs::Permissions::from_mode(0o777);
-        fs::set_permissions(&cache.directory, open).unwrap();
-        assert!(cache.read(&engine, &file).is_none());
-        assert!(cache.write(&file, b"code").is_err());
-        cache.component(&engine, Source::Plain(COMPONENT)).unwrap();
-        let own = fs::Permissions::from_mode(0o700);
-        fs::set_permissions(&cache.directory, own).unwrap();
-        assert!(cache.read(&engine, &file).is_some());
+        let compiled = directory.path().join("compiled");
+        let engine = crate::Engine::new().unwrap();
+        let engine = engine.keep_compiled(compiled.clone());
+        compile(&engine, COMPONENT);
+        let file = &files(&compiled)[0];
+        fs::set_permissions(&compiled, fs::Permissions::from_mode(0o777)).unwrap();
+        assert!(!is_kept(&engine));
+        let cache = engine.code_cache.as_ref().unwrap();
+        assert!(cache.write(file, b"code").is_err());
+        compile(&engine, COMPONENT);
+        fs::set_permissions(&compiled, fs::Permissions::from_mode(0o700)).unwrap();
+        assert!(is_kept(&engine));
         // Somebody else could have put the file there before.
-        fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).unwrap();
-        assert!(cache.read(&engine, &file).is_none());
+        fs::set_permissions(file, fs::Permissions::from_mode(0o666)).unwrap();
+        assert!(!is_kept(&engine));
     }
 
     #[test]

@@ -10,20 +10,19 @@ use hostd_schema::steps::{STEPS_SECTION, Steps};
 use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
 };
-use wasmparser::{Parser, Payload, Validator};
+use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, Lift};
 use wit_component::ComponentEncoder;
 
-use super::code::{Code, Runnable, Unlinked};
-use super::engine::{KNOWN_FEATURES, PARTS_MAX};
+use super::code::{Runnable, Unlinked};
+use super::compiler::{Attempt, validate};
 use super::errors::sorted;
 use super::imports::{self, Imports};
 use super::probe::{ask, describe};
-use super::source_lines::{self, SourceLines};
 use super::types::WatchedPart;
 use super::{
-    CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compat,
-    compile_cost, features, instance_size, reset, wasi,
+    CompileError, DescriptionProblem, Engine, Parts, Plugin, PluginError, Shape, compat, reset,
+    wasi,
 };
 use crate::Fault;
 
@@ -43,9 +42,6 @@ const EXPORTS: [&str; 6] = [
 /// A component that is compiled and linked.
 struct Built {
     code: Runnable,
-    /// What `code` was made from, with its source lines.
-    binary: Vec<u8>,
-    lines: SourceLines,
     /// Whether its instances can be put back in place.
     resets: bool,
     imports: Imports,
@@ -72,28 +68,20 @@ impl Plugin {
         plugin
     }
 
-    /// Makes a component of a file's bytes. A component stays as it is; a core module with the metadata of the plugin
-    /// world is wrapped.
+    /// Makes a component of a file's bytes. A core module with the metadata of the plugin world is wrapped. A component stays as
+    /// it is: validating can take long, and so is left to the compiler's process.
     pub fn component_bytes(file: &[u8]) -> Result<Vec<u8>, PluginError> {
-        if file.is_empty() {
-            return Err(PluginError::Empty);
+        if Parser::is_component(file) {
+            return Ok(file.to_vec());
         }
-        if !file.starts_with(b"\0asm") {
-            return Err(PluginError::NotWebAssembly);
-        }
-        let valid = Validator::new_with_features(KNOWN_FEATURES).validate_all(file);
-        valid
-            .map_err(|error| features::explained(file, PluginError::Invalid(error.to_string())))?;
-        if Parser::is_core_wasm(file) {
-            let encode = || {
-                ComponentEncoder::default()
-                    .module(file)?
-                    .validate(true)
-                    .encode()
-            };
-            return encode().map_err(|error| PluginError::CoreModule(format!("{error:#}")));
-        }
-        Ok(file.to_vec())
+        validate(file)?;
+        let encode = || {
+            ComponentEncoder::default()
+                .module(file)?
+                .validate(true)
+                .encode()
+        };
+        encode().map_err(|error| PluginError::CoreModule(format!("{error:#}")))
     }
 }
 
@@ -131,44 +119,62 @@ fn steps(component: &[u8], exported: &str, schema: &mut Schema) -> Result<Steps,
 }
 
 impl Engine {
-    /// Validates and compiles a component. Further calls are free as long as the plugin is in use. If another thread
-    /// compiles the component already, this waits for it: the log entry that activates a version can come before this
-    /// node has compiled it, and starting again would take longer.
+    /// Validates and compiles a component that is in the log or in the state. Further calls are free as long as the plugin is
+    /// in use. If another thread compiles the component already, this waits for it: the log entry that activates a version can
+    /// come before this node has compiled it, and starting again would take longer.
     ///
     /// # Errors
     /// Names what is wrong with the component, the same on every node with the same engine
     /// identity; or why this node could not find out.
     pub fn compile(&self, component: &[u8]) -> Result<Arc<Plugin>, CompileError> {
-        let digest = *blake3::hash(component).as_bytes();
-        self.compiled
-            .get_or_compile(digest, || self.compile_anew(component, digest))
+        self.compile_as(component, Attempt::Committed)
     }
 
-    /// The result of [`Plugin::component_bytes`], and its plugin. It validates only once, which is a large part of a node's
-    /// start if the code is in the cache.
+    /// The same for a component that no cluster has accepted yet. It is also refused if the compiler fails, or exceeds its
+    /// limits of time and memory. Nodes can differ in that, so the error must not become an outcome.
+    pub fn try_compile(&self, component: &[u8]) -> Result<Arc<Plugin>, CompileError> {
+        self.try_compile_until(component, &|| false)
+    }
+
+    /// The same, but it ends with a fault once `is_cancelled` returns true.
+    pub fn try_compile_until(
+        &self,
+        component: &[u8],
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Arc<Plugin>, CompileError> {
+        self.compile_as(component, self.trial(is_cancelled))
+    }
+
+    /// The result of [`Plugin::component_bytes`] for a new file, and its plugin.
     pub fn compile_file(&self, file: Vec<u8>) -> Result<(Vec<u8>, Arc<Plugin>), CompileError> {
-        let component = if Parser::is_component(&file) {
-            file
-        } else {
-            Plugin::component_bytes(&file)?
-        };
-        let plugin = self.compile(&component)?;
+        let component = Plugin::component_bytes(&file)?;
+        let plugin = self.try_compile(&component)?;
         Ok((component, plugin))
     }
 
-    pub(super) fn unlinked(
-        &self,
-        binary: &[u8],
-        lines: SourceLines,
-    ) -> Result<Unlinked, CompileError> {
-        Unlinked::new((&self.wasmtime, self.code_cache.as_deref()), binary, lines)
+    pub(super) fn trial<'a>(&self, is_cancelled: &'a dyn Fn() -> bool) -> Attempt<'a> {
+        Attempt::Trial {
+            memory_bytes_max: self.compiler_bytes_max,
+            is_cancelled,
+        }
     }
 
-    fn compile_anew(&self, file: &[u8], digest: [u8; 32]) -> Result<Plugin, CompileError> {
-        let built = self.build(file).map_err(|error| match error {
-            CompileError::Plugin(problem) => features::explained(file, problem).into(),
-            fault @ CompileError::Fault(_) => fault,
-        })?;
+    fn compile_as(&self, file: &[u8], attempt: Attempt<'_>) -> Result<Arc<Plugin>, CompileError> {
+        let digest = *blake3::hash(file).as_bytes();
+        if self.fails_at == Some(digest) {
+            return Err(attempt.failure("crashed".into()));
+        }
+        self.compiled
+            .get_or_compile(digest, || self.compile_anew(file, digest, attempt))
+    }
+
+    fn compile_anew(
+        &self,
+        file: &[u8],
+        digest: [u8; 32],
+        attempt: Attempt<'_>,
+    ) -> Result<Plugin, CompileError> {
+        let built = self.build(file, attempt)?;
         let (code, imports) = (&built.code, built.imports);
         let (mut description, mut start_warnings) =
             sorted(describe(self, code))?.map_err(|rejection| {
@@ -240,26 +246,13 @@ impl Engine {
             asks_claims: imports.has("claims") || imports.has("logins"),
             memory: declared.memory,
             start_warnings,
-            code: Arc::new(Code::new(
-                (self.legacy.as_ref(), self.code_cache.as_ref()),
-                built.code,
-                built.binary,
-                built.lines,
-            )),
+            code: Arc::new(built.code),
         })
     }
 
     /// Validates, rewrites, compiles and links a component. None of its code runs.
-    fn build(&self, file: &[u8]) -> Result<Built, CompileError> {
-        let component = Plugin::component_bytes(file)?;
-        compile_cost::check(&component)?;
-        instance_size::check(&component)?;
-        let (may_reset, lines) = outline(&component);
-        let instrumented = may_reset
-            .then(|| reset::instrument(&component, PARTS_MAX))
-            .flatten();
-        let (resets, binary) = (instrumented.is_some(), instrumented.unwrap_or(component));
-        let unlinked = self.unlinked(&binary, lines.clone())?;
+    fn build(&self, file: &[u8], attempt: Attempt<'_>) -> Result<Built, CompileError> {
+        let unlinked = Unlinked::new(self, file, attempt)?;
         let component = &unlinked.component;
         first(name_problems(self, component))?;
         let code = wasi::linker(&self.linker, component)
@@ -267,9 +260,7 @@ impl Engine {
             .map_err(|error| CompileError::of_check(&error, PluginError::WrongTypes))?;
         Ok(Built {
             code,
-            binary,
-            lines,
-            resets,
+            resets: unlinked.resets,
             imports: Imports::of(component),
             language: language(component),
         })
@@ -406,24 +397,6 @@ fn usable<T: Default>(plugin: &str, export: &str, declared: Result<T, String>) -
         tracing::warn!(%plugin, export, reason, "an export of the plugin cannot be used, and is ignored");
         T::default()
     })
-}
-
-/// Whether a valid component has the export by which it can ask for resets, and its source lines.
-fn outline(component: &[u8]) -> (bool, SourceLines) {
-    let (mut may_reset, mut lines) = (false, SourceLines::default());
-    for payload in Parser::new(0).parse_all(component).flatten() {
-        match payload {
-            Payload::ComponentExportSection(exports) => {
-                let mut exports = exports.into_iter().flatten();
-                may_reset |= exports.any(|export| export.name.name == reset::RESETS_MEMORY);
-            }
-            Payload::CustomSection(section) if section.name() == source_lines::SECTION => {
-                lines = SourceLines::parse(section.data());
-            }
-            _ => {}
-        }
-    }
-    (may_reset, lines)
 }
 
 /// Checks that a plugin can be an issuer, and completes its routes.

@@ -13,7 +13,6 @@ use wasmtime::component::Linker;
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
 
 use super::code_cache::CodeCache;
-use super::compat::Legacy;
 use super::compiled::Compiled;
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::meter::{FEATURES, NATIVE_STACK_BYTES};
@@ -57,8 +56,6 @@ const FRAMES_MAX: Option<NonZeroUsize> = NonZeroUsize::new(128);
 pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
     pub(super) linker: Linker<HostState>,
-    /// `None` if older cluster versions must run metered code too.
-    pub(super) legacy: Option<Arc<Legacy>>,
     /// Oldest first.
     supported: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under a cluster version that lacks their imports.
@@ -72,6 +69,10 @@ pub struct Engine {
     pub(super) compiled: Arc<Compiled>,
     /// Where compiled code is kept over restarts.
     pub(super) code_cache: Option<Arc<CodeCache>>,
+    /// The most memory that the compiler may take for a new file, however large that is.
+    pub(super) compiler_bytes_max: u64,
+    /// The digest of a component at which the compiler pretends to crash.
+    pub(super) fails_at: Option<[u8; 32]>,
     pub(super) slots: Arc<Slots>,
     /// `None` if only the limits of plugins bound their reads.
     pub(crate) read_memory: Option<Arc<ReadMemory>>,
@@ -84,39 +85,23 @@ pub struct Engine {
 impl Engine {
     /// Sets up the engine, with as many instances as fit into the address space of this process.
     pub fn new() -> Result<Self, Fault> {
-        Self::with_profiler(ProfilingStrategy::None)
+        Self::with_compiler(|_| {})
     }
 
     /// Like [`Engine::new`], but it appends the address and name of each function that it loads to `/tmp/perf-PID.map`.
     /// Compiled code is the same.
     pub fn with_perf_map() -> Result<Self, Fault> {
-        Self::with_profiler(ProfilingStrategy::PerfMap)
+        Self::with_compiler(|config| _ = config.profiler(ProfilingStrategy::PerfMap))
     }
 
-    /// Like [`Engine::new`], but with other settings of the compiler, and with metered code in all cluster versions. Tests
-    /// compare with it: no result may differ.
+    /// Like [`Engine::new`], but with other settings of the compiler. Tests compare with it: no result may differ.
     pub fn with_compiler(adjust: impl FnOnce(&mut Config)) -> Result<Self, Fault> {
         let mut config = config();
         adjust(&mut config);
-        Self::with_configs(config, None)
-    }
-
-    fn with_profiler(profiler: ProfilingStrategy) -> Result<Self, Fault> {
-        let [mut metered, mut legacy] = [config(), common_config()];
-        metered.profiler(profiler);
-        legacy.profiler(profiler);
-        Self::with_configs(metered, Legacy::new(legacy))
-    }
-
-    fn with_configs(config: Config, legacy: Option<Legacy>) -> Result<Self, Fault> {
         let (wasmtime, instances) = with_largest_pool(config)?;
-        // Its instances are outside of the pool, so they need as many addresses again.
-        let has_room = instances == INSTANCES_MAX
-            && address_space::instances_allowed() >= 2 * u64::from(instances);
         Ok(Self {
             linker: imports::linker(&wasmtime).map_err(|error| broken(&error))?,
             wasmtime,
-            legacy: legacy.filter(|_| has_room).map(Arc::new),
             supported: supported(TARGET).collect(),
             accepts_all_imports: false,
             reuses_instances: true,
@@ -124,6 +109,8 @@ impl Engine {
             restores: false,
             compiled: Arc::default(),
             code_cache: None,
+            fails_at: None,
+            compiler_bytes_max: u64::MAX,
             slots: Arc::new(Slots::new(instances)),
             stopwatch: || Duration::ZERO,
             entropy: None,
@@ -143,6 +130,15 @@ impl Engine {
         let memory = ReadMemory::new(shared_bytes, large_bytes, Arc::clone(&self.slots));
         Self {
             read_memory: Some(Arc::new(memory)),
+            ..self
+        }
+    }
+
+    /// Lowers the memory that the compiler's process may take for a large new file, in bytes.
+    #[must_use]
+    pub fn with_compiler_memory(self, compiler_bytes_max: u64) -> Self {
+        Self {
+            compiler_bytes_max,
             ..self
         }
     }
@@ -176,7 +172,7 @@ impl Engine {
     #[must_use]
     pub fn with_incremental_compilation(mut self) -> Self {
         if let Some(cache) = &mut self.code_cache {
-            *cache = Arc::new(cache.incremental(config()));
+            *cache = Arc::new(cache.incremental());
         }
         self
     }
@@ -241,6 +237,15 @@ impl Engine {
     pub fn with_lasting_instances(&self) -> Self {
         Self {
             drops_instances: false,
+            ..self.clone()
+        }
+    }
+
+    /// The same engine, but its compiler crashes at the component with this digest. The simulator uses it.
+    #[must_use]
+    pub fn with_compiler_failing_at(&self, digest: [u8; 32]) -> Self {
+        Self {
+            fails_at: Some(digest),
             ..self.clone()
         }
     }
@@ -385,12 +390,9 @@ fn pool(instances: u32) -> PoolingAllocationConfig {
     pool
 }
 
-/// The settings for metered code.
+/// The settings that all nodes share.
 pub(super) fn config() -> Config {
-    let mut config = common_config();
-    config
-        .max_wasm_stack(NATIVE_STACK_BYTES)
-        .async_stack_size(NATIVE_STACK_BYTES);
+    let mut config = Config::new();
     // Code that is moved out of a loop would run even if its branch is never taken, and so without fuel.
     // SAFETY: this only turns an optimisation off.
     #[expect(unsafe_code, reason = "wasmtime offers no other way to set it")]
@@ -398,11 +400,8 @@ pub(super) fn config() -> Config {
         config.cranelift_flag_set("enable_licm", "false");
     }
     config
-}
-
-fn common_config() -> Config {
-    let mut config = Config::new();
-    config
+        .max_wasm_stack(NATIVE_STACK_BYTES)
+        .async_stack_size(NATIVE_STACK_BYTES)
         .cranelift_nan_canonicalization(true)
         .concurrency_support(false)
         // `shared_buffer` and `reset` keep addresses in a plugin's memory. With all 4 GiB reserved, it can grow in place.

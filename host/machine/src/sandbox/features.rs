@@ -61,7 +61,7 @@ pub(super) fn explained(binary: &[u8], problem: PluginError) -> PluginError {
         .or_else(|| Some(missing.iter_names().next()?.0))
         .unwrap_or_default();
     PluginError::Feature {
-        name,
+        name: name.into(),
         problem: Box::new(problem),
     }
 }

@@ -55,8 +55,6 @@ pub(crate) type Interface<'a> = LinkerInstance<'a, HostState>;
 pub(crate) struct HostState {
     /// The first field, where metered code expects it.
     pub(super) counters: Counters,
-    /// False if wasmtime counts the fuel: see `compat`.
-    pub(super) is_metered: bool,
     pub(crate) scope: Scope,
     pub(super) memory: MemoryLimiter,
     /// Whether the plugin imports `hostd:plugin/typed`.
@@ -76,22 +74,12 @@ const _: () = assert!(std::mem::offset_of!(HostState, counters) == 0);
 pub(crate) trait Fuel: AsContextMut<Data = HostState> {
     #[inline]
     fn fuel_left(&self) -> u64 {
-        let store = self.as_context();
-        if store.data().is_metered {
-            store.data().counters.fuel()
-        } else {
-            store.get_fuel().expect("wasmtime counts it")
-        }
+        self.as_context().data().counters.fuel()
     }
 
     #[inline]
     fn set_fuel_left(&mut self, fuel: u64) {
-        let mut store = self.as_context_mut();
-        if store.data().is_metered {
-            store.data_mut().counters.set_fuel(fuel);
-        } else {
-            store.set_fuel(fuel).expect("wasmtime counts it");
-        }
+        self.as_context_mut().data_mut().counters.set_fuel(fuel);
     }
 }
 
@@ -100,11 +88,7 @@ impl<T: AsContextMut<Data = HostState>> Fuel for T {}
 impl HostState {
     /// Every error of a call into the plugin passes through this once.
     pub(super) fn explain(&mut self, error: wasmtime::Error) -> wasmtime::Error {
-        if self.is_metered {
-            self.counters.explain(error)
-        } else {
-            error
-        }
+        self.counters.explain(error)
     }
 }
 

@@ -12,8 +12,7 @@ use super::compile::{description_problems, name_problems};
 use super::errors::sorted;
 use super::host::HostState;
 use super::probe::Probe;
-use super::source_lines::SourceLines;
-use super::{CompileError, DescriptionProblem, Engine, Plugin, PluginError, compile_cost, wasi};
+use super::{CompileError, DescriptionProblem, Engine, PluginError, wasi};
 use crate::Fault;
 
 /// The result of inspecting a component.
@@ -31,9 +30,9 @@ pub struct Inspection {
     pub ownership: Vec<hostd_schema::Ownership>,
     /// Whether it keeps its memory between calls, if nothing is wrong.
     pub keeps_memory: bool,
-    /// See [`Plugin::start_warnings`].
+    /// See [`crate::Plugin::start_warnings`].
     pub warnings: Vec<String>,
-    /// See [`Plugin::strict_advice`].
+    /// See [`crate::Plugin::strict_advice`].
     pub strict_advice: Option<String>,
 }
 
@@ -43,7 +42,7 @@ impl Engine {
     /// # Errors
     /// If this process could not inspect it.
     pub fn inspect(&self, component: &[u8]) -> Result<Inspection, Fault> {
-        let first = match self.compile(component) {
+        let first = match self.try_compile(component) {
             Ok(plugin) => {
                 let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
                 let problem = problem.or(plugin.index_problem.as_ref());
@@ -64,7 +63,11 @@ impl Engine {
             Err(CompileError::Fault(fault)) => return Err(fault),
             Err(CompileError::Plugin(problem)) => problem,
         };
-        let mut found = self.look(component)?;
+        // A second attempt would take as long, and end alike.
+        let mut found = match first {
+            PluginError::Compiler(_) => Inspection::default(),
+            _ => self.look(component)?,
+        };
         if found.problems.is_empty() {
             found.problems.push(first);
         }
@@ -73,18 +76,8 @@ impl Engine {
 
     fn look(&self, component: &[u8]) -> Result<Inspection, Fault> {
         let mut found = Inspection::default();
-        let bytes = match Plugin::component_bytes(component) {
-            Ok(bytes) => bytes,
-            Err(problem) => {
-                found.problems.push(problem);
-                return Ok(found);
-            }
-        };
         // If it cannot be compiled, the error of `compile` is the only problem.
-        if compile_cost::check(&bytes).is_err() {
-            return Ok(found);
-        }
-        let code = match self.unlinked(&bytes, SourceLines::default()) {
+        let code = match Unlinked::new(self, component, self.trial(&|| false)) {
             Ok(code) => code,
             Err(CompileError::Plugin(_)) => return Ok(found),
             Err(CompileError::Fault(fault)) => return Err(fault),

@@ -194,11 +194,12 @@ impl Instance {
         memory_bytes: u64,
         fuel: u64,
     ) -> Result<Result<Self, Rejection>, Fault> {
-        let (code, mut stack) = (plugin.code.runnable(cluster_version)?, Stack::new()?);
+        let (code, mut stack) = (&*plugin.code, Stack::new()?);
         let make = || -> wasmtime::Result<Self> {
             // Not `Probe::new`: this error can be a replicated outcome, whose text is fixed.
             let mut store = new_store(code, memory_bytes, fuel);
-            store.data_mut().counters.shows_frames = (cluster_version >= VERSION_OWN_METER).into();
+            store.data_mut().counters.has_own_stack_rules =
+                (cluster_version >= VERSION_OWN_METER).into();
             store.data_mut().layouts = Arc::clone(&plugin.layouts);
             store.data_mut().has_host_tables =
                 plugin.has_host_tables || plugin.layouts.has_relations();
@@ -676,7 +677,6 @@ pub(super) fn new_store(code: &Runnable, memory_bytes: u64, fuel: u64) -> Store<
         code.linked.engine(),
         HostState {
             counters: Counters::new(),
-            is_metered: code.is_metered,
             scope: Scope::new(),
             memory,
             is_typed,

@@ -5,10 +5,11 @@
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `compile`, `compile_cost`, `instance_size`, `inspect`, `probe`, `problems`, `features` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compile`, `inspect`, `probe`, `problems` | make a [`Plugin`] of a component, or say what is wrong with it |
+//! | `compiler`, `compile_cost`, `instance_size`, `features` | validate a component and make machine code of it, in a child process |
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `meter` | counts fuel and stack by hostd's own rules |
-//! | `compat` | what only older cluster versions and older plugins need |
+//! | `compat` | what only old logs and installed plugins need |
 //! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `reset` | puts an instance back after each call |
@@ -28,6 +29,7 @@ mod compat;
 mod compile;
 mod compile_cost;
 mod compiled;
+mod compiler;
 mod engine;
 pub(crate) mod errors;
 mod features;
@@ -61,6 +63,7 @@ mod usage_metrics;
 mod wasi;
 
 pub use compile::is_name;
+pub use compiler::serve_as_compiler;
 pub use engine::Engine;
 pub(crate) use errors::out_of_fuel;
 pub use host::Event;

@@ -13,10 +13,9 @@ use hostd_schema::{
     CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
 };
 
-use super::code::Code;
+use super::code::Runnable;
 use super::imports::Imports;
 use super::{Parts, PluginError, Shape, compat, reset, unsupported};
-use crate::Fault;
 
 /// A validated and compiled component.
 #[derive(Clone)]
@@ -65,18 +64,13 @@ pub struct Plugin {
     pub(super) memory: reset::Policy,
     /// What it has said about its own initialisation.
     pub(super) start_warnings: Vec<String>,
-    pub(super) code: Arc<Code>,
+    pub(super) code: Arc<Runnable>,
 }
 
 impl Plugin {
     /// The settings that it declares.
     pub fn settings(&self) -> &Settings {
         &self.settings
-    }
-
-    /// Compiles what it needs under this cluster version, so that its first call does not wait for that.
-    pub fn prepare(&self, cluster_version: u32) -> Result<(), Fault> {
-        self.code.runnable(cluster_version).map(drop)
     }
 
     /// BLAKE3 of the component.

@@ -2,13 +2,16 @@
 
 use hostd_protocol::Rejection;
 use hostd_protocol::cluster_version::VERSION_OWN_METER;
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::errors::{is_failed_check, own_fault};
 use crate::Fault;
 
 /// What is wrong with a component.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+///
+/// The compiler's process sends the first variants. Those that serde skips must stay last, or the others get wrong numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum PluginError {
     /// There are no bytes.
     #[error("the file is empty")]
@@ -24,31 +27,6 @@ pub enum PluginError {
         "a core module without the metadata of hostd's world; build it with hostd-sdk, or hand in a component: {0}"
     )]
     CoreModule(String),
-    /// The component imports something that hostd does not provide.
-    #[error("the component imports `{name}`, which hostd does not provide; it provides {provided}")]
-    UnknownImport {
-        /// The import's name.
-        name: String,
-        /// The interfaces that hostd provides.
-        provided: String,
-    },
-    /// The component was made for another world.
-    #[error(
-        "the component does not export `{0}`: it was made for another world than hostd:plugin/plugin"
-    )]
-    MissingExport(&'static str),
-    /// An import or export has the right name and the wrong type.
-    #[error("an import or export has other types than hostd:plugin/plugin: {0}")]
-    WrongTypes(String),
-    /// The component does not run, or its description is not valid.
-    #[error("the plugin's description cannot be used: {0}")]
-    Description(DescriptionProblem),
-    /// Its schema is not valid.
-    #[error("the plugin's schema cannot be used: {0}")]
-    Schema(String),
-    /// One of its declared queries is wrong, or would be slow.
-    #[error("{0}")]
-    Query(Box<hostd_query::QueryProblem>),
     /// It needs more than any plugin can have.
     #[error("the component needs more than a plugin may have: {0}")]
     Resources(String),
@@ -63,10 +41,46 @@ pub enum PluginError {
     )]
     Feature {
         /// The feature's name.
-        name: &'static str,
+        name: String,
         /// The error of the check that has failed. Replicated outcomes keep its text.
         problem: Box<PluginError>,
     },
+    /// The compiler has failed, or exceeded a limit, with a file that no cluster has accepted yet. It is never an outcome.
+    #[error(
+        "the compiler {0}. Make the component smaller or simpler, or build it with another version of its toolchain"
+    )]
+    Compiler(String),
+    /// The component imports something that hostd does not provide.
+    #[error("the component imports `{name}`, which hostd does not provide; it provides {provided}")]
+    #[serde(skip)]
+    UnknownImport {
+        /// The import's name.
+        name: String,
+        /// The interfaces that hostd provides.
+        provided: String,
+    },
+    /// The component was made for another world.
+    #[error(
+        "the component does not export `{0}`: it was made for another world than hostd:plugin/plugin"
+    )]
+    #[serde(skip)]
+    MissingExport(&'static str),
+    /// An import or export has the right name and the wrong type.
+    #[error("an import or export has other types than hostd:plugin/plugin: {0}")]
+    #[serde(skip)]
+    WrongTypes(String),
+    /// The component does not run, or its description is not valid.
+    #[error("the plugin's description cannot be used: {0}")]
+    #[serde(skip)]
+    Description(DescriptionProblem),
+    /// Its schema is not valid.
+    #[error("the plugin's schema cannot be used: {0}")]
+    #[serde(skip)]
+    Schema(String),
+    /// One of its declared queries is wrong, or would be slow.
+    #[error("{0}")]
+    #[serde(skip)]
+    Query(Box<hostd_query::QueryProblem>),
 }
 
 /// Why a component has no description that can be used.
@@ -114,16 +128,6 @@ impl CompileError {
             own_fault(error).into()
         }
     }
-
-    /// The error of the compiler. It reads only the component and makes no system call, so this node can only lack memory.
-    pub(super) fn of_compiler(error: impl Into<wasmtime::Error>) -> Self {
-        let error = error.into();
-        if error.is::<wasmtime::OutOfMemory>() {
-            own_fault(&error).into()
-        } else {
-            PluginError::Resources(format!("{error:#}")).into()
-        }
-    }
 }
 
 impl PluginError {
@@ -162,7 +166,7 @@ impl PluginError {
             }
             PluginError::Description(_) => "the plugin's description cannot be used",
             PluginError::Schema(_) | PluginError::Query(_) => Self::UNUSABLE_SCHEMA,
-            PluginError::Resources(_) | PluginError::CompileCost(_) => {
+            PluginError::Resources(_) | PluginError::CompileCost(_) | PluginError::Compiler(_) => {
                 "the component needs more than a plugin may have"
             }
         }

@@ -2,13 +2,14 @@
 //!
 //! The build writes them into a custom section of the component: see docs/reference/plugins/other-languages.md.
 
+use serde::{Deserialize, Serialize};
 use wasmparser::{BinaryReader, BinaryReaderError};
 use wasmtime::WasmBacktrace;
 
 pub(super) const SECTION: &str = "hostd-lines";
 
 /// The lines of a component's main module.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct SourceLines {
     files: Vec<String>,
     /// A function's index, an offset in its body, and the file and line of the code from there on. Sorted. Line 0 is code that

@@ -39,14 +39,17 @@ fn component(modules: &[&str]) -> Vec<u8> {
 }
 
 /// `exports` if it has compiled, and only lacks those of a plugin. A feature that is off is named.
-fn problem(modules: &[&str]) -> &'static str {
-    match engine().compile(&component(modules)).err().unwrap() {
-        CompileError::Plugin(PluginError::Feature { name, .. }) => name.split(" (").next().unwrap(),
+fn problem(modules: &[&str]) -> String {
+    let problem = match &engine().compile(&component(modules)).err().unwrap() {
+        CompileError::Plugin(PluginError::Feature { name, .. }) => {
+            return name.split(" (").next().unwrap().into();
+        }
         CompileError::Plugin(PluginError::Invalid(_)) => "invalid",
         CompileError::Plugin(PluginError::Resources(_)) => "resources",
         CompileError::Plugin(PluginError::MissingExport(_)) => "exports",
         other => panic!("{other}"),
-    }
+    };
+    problem.into()
 }
 
 const WIDE_ARITHMETIC: &str = "(func unreachable i64.add128 drop drop)";

@@ -155,19 +155,13 @@ fn a_plugin_is_50_000_calls_deep() {
 /// An overflow of the native stack would be a fault, at which the rig panics.
 #[test]
 #[ignore = "in the check `compilers`"]
-fn the_largest_frames_reach_the_counted_limit_first_and_no_earlier_than_before() {
+fn the_largest_frames_reach_the_counted_limit_first() {
     let mut engines = compilers::others();
     engines.push(("optimised", Engine::clone(&engine())));
     let large = [60, 110, 900].into_iter().flat_map(large_frames);
     for (shape, items) in large.chain([("small", small_frame())]) {
-        let before = deepest(&mut walker(
-            Engine::clone(&engine()),
-            VERSION_OWN_METER - 1,
-            &items,
-        ));
         let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER, &items);
         let now = deepest(&mut rig);
-        assert!(now >= before, "{shape}: {now} calls, and {before} before");
         // Pulley needs minutes to fill the stack with all the large frames.
         let is_quick = |name| name != "Pulley" || shape == "small";
         for (compiler, engine) in engines.iter().filter(|it| is_quick(it.0)) {
@@ -186,32 +180,39 @@ fn tail_calls_take_no_stack() {
     assert_eq!(walk(&mut rig, 1_000_000), Ok(Reply::Integer(7)));
 }
 
+/// A native frame has at least 16 bytes, and the releases of these logs had 512 KiB for them.
 #[test]
-fn an_older_cluster_overflows_as_its_release_does_until_its_version_rises() {
-    let mut rig = walker(
-        Engine::clone(&engine()),
-        VERSION_OWN_METER - 1,
-        &small_frame(),
-    );
-    // Frames have at least 16 bytes, and that release has 512 KiB for them.
-    assert!(deepest(&mut rig) < 32_768);
+fn a_call_that_fitted_into_the_stack_of_an_old_release_does_not_overflow() {
+    // It counts as 8 frames, although its native frame is small.
+    let long = "(drop (i32.const 0))".repeat(1_000);
+    let items = recursion("", &long, "(local.get $at)");
+    let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER - 1, &items);
+    assert_eq!(deepest(&mut rig), 49_998);
     let newest = Engine::identity();
     rig.command(2, Command::Engine { engine: newest }).unwrap();
-    assert_eq!(deepest(&mut rig), 49_998);
+    assert!(deepest(&mut rig) < 32_768);
 }
 
 #[test]
-fn a_plugin_reads_the_frames_that_are_left_once_all_nodes_count_them() {
+fn large_frames_of_an_old_log_overflow_without_a_fault() {
+    let (_, items) = large_frames(900).remove(0);
+    let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER - 1, &items);
+    assert_eq!(
+        walk(&mut rig, 49_000).unwrap_err().message,
+        "stack overflow"
+    );
+}
+
+#[test]
+fn a_plugin_reads_the_frames_that_are_left_but_not_in_an_old_log() {
     let items = r#"(global $left (export "hostd-frames-left") i32 (i32.const 77))
         (func $walk (param i32) (result i32)
           (if (result i32) (local.get 0) (then (call $walk (i32.sub (local.get 0) (i32.const 1)))) (else (global.get $left))))"#;
-    for engine in [compilers::optimised(), Engine::clone(&engine())] {
-        let mut rig = walker(engine.clone(), VERSION_OWN_METER - 1, items);
-        assert_eq!(walk(&mut rig, 10), Ok(Reply::Integer(77)));
-        let mut rig = walker(engine, VERSION_OWN_METER, items);
-        let left = [0, 10].map(|depth| walk(&mut rig, depth));
-        assert_eq!(left, [49_998, 49_988].map(|it| Ok(Reply::Integer(it))));
-    }
+    let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER - 1, items);
+    assert_eq!(walk(&mut rig, 10), Ok(Reply::Integer(77)));
+    let mut rig = walker(Engine::clone(&engine()), VERSION_OWN_METER, items);
+    let left = [0, 10].map(|depth| walk(&mut rig, depth));
+    assert_eq!(left, [49_998, 49_988].map(|it| Ok(Reply::Integer(it))));
 }
 
 /// A plugin that also instantiates this component.
@@ -303,44 +304,5 @@ fn a_plugin_cannot_reach_the_counters() {
             matches!(refusal, Some(CompileError::Plugin(_))),
             "{refusal:?}"
         );
-    }
-}
-
-/// A node without `memfd_create` runs metered code in an older cluster too, so making an instance must cost the same there.
-#[test]
-fn a_restart_costs_the_same_in_both_ways_of_counting() {
-    let computed = "(global i32 (i32.add (i32.const 1) (i32.const 2)))";
-    let segment = |length| {
-        format!(
-            "(elem (offset (i32.add (i32.const 1) (i32.const 2))) func {})",
-            "$one ".repeat(length)
-        )
-    };
-    let (start, copied) = (
-        "(func $start) (start $start)",
-        r#"(data (offset (i32.add (i32.const 700) (i32.const 2))) "x")"#,
-    );
-    let (small, large, passive) = (segment(128), segment(129), "(elem funcref (ref.func $one))");
-    for items in [
-        String::new(),
-        format!("{computed} {small}"),
-        format!("{computed} {small} {large} {passive} {small}"),
-        format!("{computed} {small} {start}"),
-        format!("{computed} {small} {copied}"),
-    ] {
-        let items = format!(r#"{items} (func (export "resets-memory") (result i32) #1)"#);
-        let component = plugin(
-            "(drop (memory.grow #1))",
-            &items,
-            "export resets-memory: func() -> bool;",
-        );
-        let [legacy, metered] = [VERSION_OWN_METER - 1, VERSION_OWN_METER].map(|version| {
-            let mut log = Log::bootstrapped(vec![component.clone()]).with_cluster_version(version);
-            Rig::new()
-                .follow(log.calls(2_000_000, &["execute none"]))
-                .pop()
-        });
-        assert_eq!(legacy.as_ref().unwrap().0, [Ok(Reply::Integer(0))]);
-        assert_eq!(legacy, metered, "{items}");
     }
 }

@@ -264,8 +264,3 @@ fn fail_each_system_call(version: u32) {
 fn no_failed_system_call_changes_a_result_of_metered_code() {
     fail_each_system_call(VERSION_OWN_METER);
 }
-
-#[test]
-fn no_failed_system_call_changes_a_result_of_an_older_cluster_version() {
-    fail_each_system_call(VERSION_OWN_METER - 1);
-}

@@ -1,6 +1,9 @@
 //! Compiles a new version of a plugin on every node before it is activated, in the background. This is not part of the
 //! state: a node that was not asked compiles the version when it applies the entry that activates it.
 //!
+//! All nodes try a new file at the same time, each within its compiler's limits. If one of them fails, the file is refused: once it
+//! is committed, that node could only stop.
+//!
 //! A compilation can take minutes, so no request waits for its end. After a short time the answer is
 //! [`FailureCause::StillCompiling`], and the client asks again.
 //!
@@ -11,7 +14,7 @@ mod jobs;
 use std::{sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use hostd_machine::{CompileError, Plugin};
+use hostd_machine::{CompileError, Plugin, PluginError};
 use hostd_protocol::cause::FailureCause;
 use hostd_protocol::{Failure, FailureCode, NodeId, hex};
 use tokio::time::{Instant, timeout_at};
@@ -100,6 +103,7 @@ impl Compiler {
     }
 
     /// Asks every node to validate and compile a component that was uploaded or is kept.
+    #[hostd_planted::site("overrule-a-compiler")]
     pub(crate) async fn prepare(&self, digest: [u8; 32], deadline: Instant) -> Result<(), Failure> {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now);
@@ -206,13 +210,14 @@ impl Compiler {
         let digest = *blake3::hash(component).as_bytes();
         let job = self.start_compiling(digest, component.into())?;
         let deadline = Instant::now() + REPORT_AFTER_WITH_COMPONENT;
-        self.compiled(&digest, job, deadline).await.map(drop)
+        let compiled = self.compiled(&digest, job, deadline).await;
+        compiled.map(drop).map_err(as_refusal)
     }
 
     /// The version that [`crate::Replica::prepare`] or [`crate::Replica::compile`] has compiled on this node.
     pub(crate) async fn compiled_plugin(&self, digest: [u8; 32]) -> Result<Arc<Plugin>, Failure> {
-        self.compile_stored(digest, Instant::now() + REPORT_AFTER)
-            .await
+        let compiled = self.compile_stored(digest, Instant::now() + REPORT_AFTER);
+        compiled.await.map_err(as_refusal)
     }
 
     /// Waits for the compilation of a component. If there is none, it begins one once the component has arrived.
@@ -243,18 +248,27 @@ impl Compiler {
 
     fn start_compiling(&self, digest: [u8; 32], component: Arc<[u8]>) -> Result<Job, Failure> {
         let engine = self.cluster.state().replay_source().engine();
-        let version = self.cluster.state().latest().cluster_version();
+        let is_new = !self.cluster.state().latest().plugins().keeps(&digest);
         let mode = self.cluster.config().mode.clone();
-        self.prepared.start(digest, async move {
+        self.prepared.start(digest, is_new, async move {
             tracing::info!(digest = hex(&digest), "preparing a version of a plugin");
+            // The thread goes on if this future is dropped, and so must notice that.
+            let wanted = Arc::new(());
+            let watched = Arc::downgrade(&wanted);
             let compile = move || {
-                let plugin = engine.compile(&component)?;
-                plugin.prepare(version)?;
-                Ok(plugin)
+                if is_new {
+                    engine.try_compile_until(&component, &|| watched.strong_count() == 0)
+                } else {
+                    engine.compile(&component)
+                }
             };
             let compiled = mode.beside(compile).await;
             let compiled = compiled.ok_or_else(|| own("the thread that compiled has panicked"))?;
             compiled.map_err(|error| match error {
+                CompileError::Plugin(error @ PluginError::Compiler(_)) => {
+                    tracing::warn!(error = error.to_string(), "a plugin was refused");
+                    Failure::new(FailureCode::NoSpace, error.to_string())
+                }
                 CompileError::Plugin(error) => {
                     Failure::new(FailureCode::InvalidArgument, error.to_string())
                 }
@@ -274,6 +288,14 @@ impl Compiler {
             self.prepared.forget(digest);
         }
         compiled
+    }
+}
+
+/// To a client, a failure of the compiler is a refusal of its component, which it must not send again.
+fn as_refusal(failure: Failure) -> Failure {
+    match failure.code {
+        FailureCode::NoSpace => Failure::new(FailureCode::InvalidArgument, failure.message),
+        _ => failure,
     }
 }
 

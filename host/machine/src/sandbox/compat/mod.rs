@@ -1,17 +1,11 @@
-//! What only older cluster versions and older plugins need.
-//!
-//! | file | what it keeps |
-//! |---|---|
-//! | `engine` | wasmtime's own fuel and stack, before cluster version 15 |
-//! | `schema` | the schemas of plugins that are older than some of today's properties |
+//! What only old logs and installed plugins need. `schema` reads the schemas of plugins that are older than some of today's
+//! properties.
 
-mod engine;
 mod schema;
 
 use hostd_protocol::cluster_version::VERSION_TABLES;
 use hostd_schema::Schema;
 
-pub(super) use self::engine::Legacy;
 pub(super) use self::schema::{index_problem, without_ignored};
 use super::PluginError;
 

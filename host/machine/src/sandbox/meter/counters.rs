@@ -28,8 +28,9 @@ pub(in crate::sandbox) struct Counters {
     pub(super) frames: i64,
     /// Not zero if the plugin has reached an `unreachable` of its own. The checks stop it with the same instruction.
     pub(super) has_panicked: i64,
-    /// Not zero if the plugin may read `frames`. It may not in an older cluster version, where other nodes do not count them.
-    pub(in crate::sandbox) shows_frames: i64,
+    /// 1 from cluster version 15 on, and else 0. Older logs were written with a native stack of 512 KiB, which no call that
+    /// succeeded has filled with more than 32 768 frames. So there each function takes one frame, and none can read `frames`.
+    pub(in crate::sandbox) has_own_stack_rules: i64,
     /// The fuel that does not fit into `fuel`. No call lives long enough to need it.
     reserve: u64,
 }
@@ -40,7 +41,7 @@ impl Counters {
             fuel: 0,
             frames: FRAMES_MAX,
             has_panicked: 0,
-            shows_frames: 0,
+            has_own_stack_rules: 1,
             reserve: 0,
         }
     }
@@ -66,8 +67,9 @@ impl Counters {
                 self.set_fuel(0);
                 error.context(Trap::OutOfFuel)
             }
-            // Another compiler or processor may have had enough, so this must not become an outcome.
-            Some(Trap::StackOverflow) => {
+            // Another compiler or processor may have had enough, so this must not become an outcome. In an old log it is one:
+            // the stack of that time has overflowed far earlier.
+            Some(Trap::StackOverflow) if self.has_own_stack_rules != 0 => {
                 Fault::Instances("a plugin's frames are larger than hostd has allowed for".into())
                     .into()
             }

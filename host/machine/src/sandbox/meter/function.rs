@@ -20,7 +20,7 @@ pub(super) const UNCHECKED_SIZE_MAX: u32 = 128;
 const FUEL: usize = offset_of!(Counters, fuel);
 const FRAMES: usize = offset_of!(Counters, frames);
 const HAS_PANICKED: usize = offset_of!(Counters, has_panicked);
-const SHOWS_FRAMES: usize = offset_of!(Counters, shows_frames);
+const HAS_OWN_STACK_RULES: usize = offset_of!(Counters, has_own_stack_rules);
 
 /// The functions of a module, before it is rewritten.
 #[derive(Default)]
@@ -207,14 +207,17 @@ impl Writer<'_> {
         }
     }
 
+    /// In an old log, a function takes only the first of its frames.
     fn add_frames(&mut self, frames: i64) {
         let (load, store) = (self.load(), self.store());
         self.address(FRAMES);
-        self.address(FRAMES)
-            .call(load)
-            .i64_const(frames)
-            .i64_add()
-            .call(store);
+        self.address(FRAMES).call(load);
+        let (one, further) = (frames.signum(), frames - frames.signum());
+        if further != 0 {
+            let mut code = self.address(HAS_OWN_STACK_RULES);
+            code.call(load).i64_const(further).i64_mul().i64_add();
+        }
+        self.sink().i64_const(one).i64_add().call(store);
     }
 
     /// Pushes the frames that are left, or the value of `global` if the counters do not show them.
@@ -222,7 +225,7 @@ impl Writer<'_> {
         let load = self.load();
         self.address(FRAMES).call(load).i32_wrap_i64();
         self.sink().global_get(global);
-        self.address(SHOWS_FRAMES)
+        self.address(HAS_OWN_STACK_RULES)
             .call(load)
             .i32_wrap_i64()
             .select();

@@ -30,6 +30,7 @@ use wasmtime::{CodeBuilder, Engine};
 
 pub(super) use component::{Metered, instrument};
 pub(super) use counters::{Counters, NATIVE_STACK_BYTES, Stack};
+pub(super) use verify::Unverified;
 
 /// The proposals of WebAssembly that a plugin can use, whichever wasmtime knows more. Fixed by the cluster version.
 pub(super) const FEATURES: WasmFeatures = WasmFeatures::WASM2

@@ -19,7 +19,7 @@ const COUNTERS: [usize; 4] = [
     offset_of!(Counters, fuel),
     offset_of!(Counters, frames),
     offset_of!(Counters, has_panicked),
-    offset_of!(Counters, shows_frames),
+    offset_of!(Counters, has_own_stack_rules),
 ];
 
 /// Why a rewritten component is not compiled.
@@ -27,7 +27,7 @@ const COUNTERS: [usize; 4] = [
 #[error(
     "hostd has added code that it cannot verify ({0}). This is a bug in hostd: please report it with this plugin"
 )]
-pub(super) struct Unverified(String);
+pub(in crate::sandbox) struct Unverified(String);
 
 impl From<BinaryReaderError> for Unverified {
     fn from(error: BinaryReaderError) -> Self {
@@ -229,6 +229,14 @@ impl Intrinsics {
                     }
                     _ => known.push(Value::Number),
                 },
+                Op::I64Mul => {
+                    let factors = [known.pop(), known.pop()];
+                    let has_address = factors
+                        .iter()
+                        .any(|it| matches!(it, Some(Value::Address(_))));
+                    ensure(!has_address, "an address is computed")?;
+                    known.push(Value::Number);
+                }
                 Op::Call { function_index } if self.of(function_index) == Some(LOAD) => {
                     ensure(is_counter(known.pop()), "a load is not of a counter")?;
                     known.push(Value::Number);

@@ -1,4 +1,4 @@
-//! Engines that compile the same plugin to other machine code. All of them run metered code in every cluster version.
+//! Engines that compile the same plugin to other machine code.
 
 use wasmtime::OptLevel;
 

@@ -86,11 +86,6 @@ fn released_logs_replay_with_equal_outcomes_fuel_and_digests() {
 }
 
 #[test]
-fn released_logs_replay_with_metered_code() {
-    replay(&compilers::optimised(), 2);
-}
-
-#[test]
 #[ignore = "in the check `compilers`"]
 fn released_logs_replay_on_other_compilers() {
     for (name, engine) in compilers::others() {

@@ -1,16 +1,16 @@
-//! Random modules end alike with wasmtime 48's own fuel, and with every compiler.
+//! Random modules end alike with every compiler.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt::Write as _;
 
 use wasm_encoder::reencode::{Reencode, utils};
-use wasm_encoder::{AbstractHeapType, CodeSection, ExportSection, ImportSection, Module};
+use wasm_encoder::{AbstractHeapType, ExportSection, ImportSection, Module};
 use wasmparser::types::EntityType;
-use wasmparser::{Export, FunctionBody, ImportSectionReader, Operator, Parser, ValType};
+use wasmparser::{Export, ImportSectionReader, Parser, ValType};
 use wasmtime::Trap;
 
-use super::{AMPLE, End, Runnable, component, least_fuel, legacy, metered, module, run};
+use super::{AMPLE, Runnable, component, least_fuel, metered, module, run};
 use crate::Engine;
 use crate::sandbox::meter::Error;
 use crate::sandbox::meter::counters::FRAMES_MAX;
@@ -52,38 +52,6 @@ impl Reencode for Fitter {
     fn parse_export(&mut self, out: &mut ExportSection, export: Export<'_>) -> Result<(), Error> {
         let name = &out.len().to_string();
         utils::parse_export(self, out, Export { name, ..export })
-    }
-
-    /// wasmtime also omits the check of a small constant size that comes from further away, such as through a local. hostd
-    /// does not, so this hides such constants.
-    fn parse_function_body(
-        &mut self,
-        code: &mut CodeSection,
-        body: FunctionBody<'_>,
-    ) -> Result<(), Error> {
-        use Operator as Op;
-        let (mut function, mut is_constant) = (self.new_function_with_parsed_locals(&body)?, false);
-        for operator in body.get_operators_reader()? {
-            let operator = operator?;
-            let has_size = matches!(
-                operator,
-                Op::MemoryCopy { .. }
-                    | Op::MemoryFill { .. }
-                    | Op::MemoryInit { .. }
-                    | Op::MemoryGrow { .. }
-                    | Op::TableCopy { .. }
-                    | Op::TableFill { .. }
-                    | Op::TableInit { .. }
-                    | Op::TableGrow { .. }
-            );
-            if has_size && !is_constant {
-                function.instructions().i32_const(0).i32_add();
-            }
-            is_constant = matches!(operator, Op::I32Const { .. });
-            function.instruction(&self.instruction(operator)?);
-        }
-        code.function(&function);
-        Ok(())
     }
 }
 
@@ -219,8 +187,8 @@ fn wrap(generated: &[u8]) -> (Vec<u8>, u32) {
     )
 }
 
-/// Compares each module's runs with those of other code. `view` leaves out what may differ between the two.
-fn compare(others: impl Fn(&[u8]) -> Vec<(&'static str, Runnable)>, view: fn(&mut [Vec<End>; 2])) {
+/// Compares each module's runs with those of other code.
+fn compare(others: impl Fn(&[u8]) -> Vec<(&'static str, Runnable)>) {
     let (engine, mut counts) = (compilers::optimised(), BTreeMap::<&str, u32>::new());
     for (number, generated) in generated_modules::MODULES.iter().enumerate() {
         let (component, functions) = wrap(generated);
@@ -228,10 +196,9 @@ fn compare(others: impl Fn(&[u8]) -> Vec<(&'static str, Runnable)>, view: fn(&mu
         let mut attempt = |fuel, calls: &[(u32, u64)]| {
             let ends = run(&own, fuel, calls);
             for (name, other) in &others {
-                let mut both = [ends.clone(), run(other, fuel, calls)];
-                view(&mut both);
                 assert_eq!(
-                    both[0], both[1],
+                    ends,
+                    run(other, fuel, calls),
                     "{name}: module {number} with fuel {fuel}, calls {calls:?}"
                 );
             }
@@ -245,7 +212,6 @@ fn compare(others: impl Fn(&[u8]) -> Vec<(&'static str, Runnable)>, view: fn(&mu
             *counts.entry(kind).or_default() += 1;
             ends
         };
-        // With less fuel hostd refuses at once, whereas wasmtime lets an instantiation overdraw.
         least_fuel(own.instantiation_fuel, |fuel| attempt(fuel, &[]));
         if attempt(AMPLE, &[])[0].result.is_err() {
             continue;
@@ -279,30 +245,6 @@ fn compare(others: impl Fn(&[u8]) -> Vec<(&'static str, Runnable)>, view: fn(&mu
 
 #[test]
 #[ignore = "in the check `compilers`"]
-fn generated_modules_use_the_fuel_of_wasmtime_48() {
-    let engine = Engine::new().unwrap();
-    let others = |component: &[u8]| {
-        Vec::from_iter(legacy(&engine, component).map(|it| ("wasmtime's fuel", it)))
-    };
-    compare(others, |both| {
-        // The two stacks end at different depths.
-        let overflows = |ends: &Vec<End>| ends.iter().position(|it| it.is(Trap::StackOverflow));
-        let overflow = both.iter().filter_map(overflows).min();
-        for ends in both {
-            ends.truncate(overflow.unwrap_or(usize::MAX));
-            for end in ends {
-                end.frames_left = 0;
-                // From cluster version 10 on, these cost all fuel.
-                if end.is(Trap::MemoryOutOfBounds) || end.is(Trap::TableOutOfBounds) {
-                    end.fuel_left = 0;
-                }
-            }
-        }
-    });
-}
-
-#[test]
-#[ignore = "in the check `compilers`"]
 fn generated_modules_end_alike_with_all_compilers() {
     let engines = compilers::others();
     let others = |component: &[u8]| {
@@ -311,5 +253,5 @@ fn generated_modules_end_alike_with_all_compilers() {
             .map(|(name, engine)| (*name, metered(engine, component)))
             .collect()
     };
-    compare(others, |_| {});
+    compare(others);
 }

@@ -3,21 +3,19 @@
 mod generated;
 mod rules;
 
-use std::sync::Arc;
-
 use hostd_protocol::Rejection;
 use wasm_encoder::{
     ComponentBuilder, ComponentExportKind, ExportKind, ModuleArg, PrimitiveValType,
 };
-use wasmtime::component::{Component, Linker};
+use wasmtime::component::Linker;
 use wasmtime::{Store, Trap};
 
 use super::Stack;
 use crate::Engine;
-use crate::sandbox::code::Runnable;
+use crate::sandbox::code::{Runnable, Unlinked};
+use crate::sandbox::compiler::Attempt;
 use crate::sandbox::host::{Fuel as _, HostState};
 use crate::sandbox::instance::{instantiate, new_store};
-use crate::sandbox::source_lines::SourceLines;
 
 /// Fuel that no instantiation and no call that ends needs.
 const AMPLE: u64 = 20_000;
@@ -44,20 +42,8 @@ fn module(items: &str) -> Vec<u8> {
 }
 
 fn metered(engine: &Engine, component: &[u8]) -> Runnable {
-    let code = engine.unlinked(component, SourceLines::default()).unwrap();
+    let code = Unlinked::new(engine, component, Attempt::Committed).unwrap();
     code.link(&Linker::new(&engine.wasmtime)).unwrap()
-}
-
-/// With the fuel of wasmtime 48, if this build has that.
-fn legacy(engine: &Engine, component: &[u8]) -> Option<Runnable> {
-    let linker = engine.legacy.as_ref()?.linker().unwrap();
-    let component = Component::new(linker.engine(), component).unwrap();
-    Some(Runnable {
-        linked: linker.instantiate_pre(&component).unwrap(),
-        lines: Arc::default(),
-        is_metered: false,
-        instantiation_fuel: 0,
-    })
 }
 
 /// How an instantiation or a call has ended.

@@ -1,6 +1,6 @@
 //! Each rule with its exact numbers, which cluster versions fix. As long as the build has wasmtime 48, that must agree.
 
-use super::{AMPLE, Runnable, component, least_fuel, legacy, metered, module, run};
+use super::{AMPLE, Runnable, component, least_fuel, metered, module, run};
 use crate::Engine;
 use crate::sandbox::meter::counters::FRAMES_MAX;
 
@@ -66,27 +66,22 @@ const INSTANTIATIONS: &[(&str, [u64; 2])] = &[
 ];
 
 /// Code with `run`, which follows these items, and has this body.
-fn codes(engine: &Engine, items: &str, body: &str) -> Vec<Runnable> {
+fn code(engine: &Engine, items: &str, body: &str) -> Runnable {
     let run =
         format!(r#"(func $run (export "run") (param i32) (result i64) {body} (i64.const 0))"#);
     let table = module(r#"(table (export "table") 2 funcref)"#);
     let component = component(&[table, module(&format!("{items} {run}"))]);
-    let own = metered(engine, &component);
-    [own]
-        .into_iter()
-        .chain(legacy(engine, &component))
-        .collect()
+    metered(engine, &component)
 }
 
 #[test]
 fn each_instruction_has_its_price_and_its_check() {
     let (engine, mut wrong) = (Engine::new().unwrap(), Vec::new());
     for &(body, fuel, checked) in CALLS {
-        for code in codes(&engine, ITEMS, body) {
-            let call = |fuel| run(&code, AMPLE, &[(3, fuel)]);
-            let found = (AMPLE - call(AMPLE)[1].fuel_left, least_fuel(0, call) - 1);
-            wrong.extend((found != (fuel, checked)).then_some((body, code.is_metered, found)));
-        }
+        let code = code(&engine, ITEMS, body);
+        let call = |fuel| run(&code, AMPLE, &[(3, fuel)]);
+        let found = (AMPLE - call(AMPLE)[1].fuel_left, least_fuel(0, call) - 1);
+        wrong.extend((found != (fuel, checked)).then_some((body, found)));
     }
     assert_eq!(wrong, []);
 }
@@ -96,10 +91,9 @@ fn each_part_of_an_instantiation_has_its_price() {
     let (engine, mut wrong) = (Engine::new().unwrap(), Vec::new());
     for &(items, fuel) in INSTANTIATIONS {
         for (start, fuel) in ["", "(func $start) (start $start)"].into_iter().zip(fuel) {
-            for code in codes(&engine, &format!("{items} {start}"), "") {
-                let found = AMPLE - run(&code, AMPLE, &[])[0].fuel_left;
-                wrong.extend((found != fuel).then_some((items, start, code.is_metered, found)));
-            }
+            let code = code(&engine, &format!("{items} {start}"), "");
+            let found = AMPLE - run(&code, AMPLE, &[])[0].fuel_left;
+            wrong.extend((found != fuel).then_some((items, start, found)));
         }
     }
     assert_eq!(wrong, []);
@@ -140,7 +134,7 @@ fn a_function_takes_a_frame_for_each_256_values() {
         ),
     ];
     for (row, (body, frames)) in rows.into_iter().enumerate() {
-        let code = &codes(&engine, ITEMS, &(body + " unreachable"))[0];
+        let code = &code(&engine, ITEMS, &(body + " unreachable"));
         let found = FRAMES_MAX - run(code, AMPLE, &[(3, AMPLE)])[1].frames_left;
         wrong.extend((found != frames).then_some((row, found)));
     }

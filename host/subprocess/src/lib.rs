@@ -1,0 +1,204 @@
+//! Runs a function of this program in a child process, so that a crash, an endless loop or a large allocation ends only that.
+//!
+//! The child is the same program, whose `main` begins with [`Worker::serve`]. It reads its input from standard input, and writes
+//! its result to standard output. It exits when its standard input is closed, so it never outlives its parent.
+//!
+//! This crate must not know what the function does.
+
+#![forbid(unsafe_code)]
+
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Child, Command, ExitStatus, Stdio, exit};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use hostd_files::system;
+use rustix::time::{ClockId, clock_gettime};
+use thiserror::Error;
+
+/// How often the child compares its usage with its limits, and the parent looks for a cancellation.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Exit codes of the child.
+const EXIT_TIME: i32 = 90;
+const EXIT_MEMORY: i32 = 91;
+
+/// The child has at most one thread of rayon for this much of its memory limit, so that more cores do not exceed that.
+const THREAD_BYTES: u64 = 96 << 20;
+
+/// What a child may use.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// CPU time of all its threads, in seconds. Unlike elapsed time, it does not grow on a busy machine.
+    pub cpu_seconds: u64,
+    /// Its resident set size.
+    pub memory_bytes: u64,
+}
+
+impl Limits {
+    /// No limits.
+    pub const NONE: Self = Self {
+        cpu_seconds: u64::MAX,
+        memory_bytes: u64::MAX,
+    };
+}
+
+/// Why a child has no result.
+#[derive(Debug, Error)]
+pub enum Failure {
+    /// It has reached its limit of CPU time, in seconds.
+    #[error("needed more than {0} s of CPU time")]
+    Time(u64),
+    /// It has reached its limit of memory, in bytes.
+    #[error("needed more than {} MiB of memory", .0 >> 20)]
+    Memory(u64),
+    /// A signal has ended it. The kernel sends `SIGKILL` when memory runs out.
+    #[error("ended with {0}")]
+    Signal(ExitStatus),
+    /// The caller does not want the result any more.
+    #[error("was cancelled")]
+    Cancelled,
+    /// This system cannot run it, whatever the input is.
+    #[error("cannot run as a child process: {0}")]
+    System(#[from] io::Error),
+}
+
+/// A function that can run in a child process.
+pub struct Worker {
+    flag: &'static str,
+    work: fn(&[u8]) -> Vec<u8>,
+    is_available: AtomicBool,
+}
+
+impl Worker {
+    /// `flag` is the child's first argument. Give each build of `work` another one: an upgrade can replace the program's file.
+    pub const fn new(flag: &'static str, work: fn(&[u8]) -> Vec<u8>) -> Self {
+        Self {
+            flag,
+            work,
+            is_available: AtomicBool::new(false),
+        }
+    }
+
+    /// In a child, does the work and exits. In any other process, returns at once.
+    pub fn serve(&self) {
+        let mut arguments = std::env::args_os().skip(1);
+        if arguments.next().is_none_or(|first| first != self.flag) {
+            return self.is_available.store(true, Ordering::Relaxed);
+        }
+        let mut number = || arguments.next()?.to_str()?.parse().ok();
+        let (Some(input_bytes), Some(cpu_seconds), Some(memory_bytes)) =
+            (number(), number(), number())
+        else {
+            exit(2);
+        };
+        let limits = Limits {
+            cpu_seconds,
+            memory_bytes,
+        };
+        exit(self.answer(input_bytes, limits).is_err().into());
+    }
+
+    fn answer(&self, input_bytes: u64, limits: Limits) -> io::Result<()> {
+        system::become_worker();
+        let mut input = vec![0; input_bytes as usize];
+        io::stdin().read_exact(&mut input)?;
+        thread::Builder::new().spawn(|| {
+            drop(io::stdin().read(&mut [0]));
+            exit(1)
+        })?;
+        thread::Builder::new().spawn(move || enforce(limits))?;
+        let mut output = io::stdout();
+        output.write_all(&(self.work)(&input))?;
+        output.flush()
+    }
+
+    /// Whether this program has called [`Worker::serve`], and so can be its own child.
+    pub fn is_available(&self) -> bool {
+        self.is_available.load(Ordering::Relaxed)
+    }
+
+    /// Runs the function in a child process. That has ended when this returns.
+    pub fn run(
+        &self,
+        input: &[u8],
+        limits: Limits,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Vec<u8>, Failure> {
+        let mut child = self.command(input.len() as u64, limits)?.spawn()?;
+        let output = exchange(&mut child, input, is_cancelled);
+        if output.is_err() {
+            child.kill()?;
+        }
+        let (status, output) = (child.wait()?, output?);
+        match status.code() {
+            Some(0) => Ok(output),
+            Some(EXIT_TIME) => Err(Failure::Time(limits.cpu_seconds)),
+            Some(EXIT_MEMORY) => Err(Failure::Memory(limits.memory_bytes)),
+            _ if status.signal().is_some() => Err(Failure::Signal(status)),
+            _ => Err(io::Error::other(status.to_string()).into()),
+        }
+    }
+
+    fn command(&self, input_bytes: u64, limits: Limits) -> io::Result<Command> {
+        let mut command = system::own_program()?;
+        let numbers = [input_bytes, limits.cpu_seconds, limits.memory_bytes];
+        command
+            .arg(self.flag)
+            .args(numbers.map(|number| number.to_string()))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            // The terminal's signals are for the parent.
+            .process_group(0);
+        let threads = (limits.memory_bytes / THREAD_BYTES).max(1);
+        if threads < thread::available_parallelism()?.get() as u64 {
+            command.env("RAYON_NUM_THREADS", threads.to_string());
+        }
+        Ok(command)
+    }
+}
+
+/// Sends the input to a child, and reads its output until it ends.
+fn exchange(
+    child: &mut Child,
+    input: &[u8],
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<Vec<u8>, Failure> {
+    let mut stdin = child.stdin.take().expect("it is a pipe");
+    let mut stdout = child.stdout.take().expect("it is a pipe");
+    let (sender, finished) = mpsc::channel();
+    let input = input.to_vec();
+    // The thread keeps the child's input open until the child has ended.
+    thread::Builder::new().spawn(move || {
+        // This fails only if the child has ended, and then its status says why.
+        drop(stdin.write_all(&input));
+        drop(input);
+        let mut output = Vec::new();
+        let read = stdout.read_to_end(&mut output);
+        drop(sender.send(read.map(|_| output)));
+    })?;
+    loop {
+        match finished.recv_timeout(CHECK_INTERVAL) {
+            Ok(output) => return Ok(output?),
+            Err(RecvTimeoutError::Timeout) if !is_cancelled() => {}
+            Err(_) => return Err(Failure::Cancelled),
+        }
+    }
+}
+
+/// Exits once this process exceeds a limit. The limits of `setrlimit` count reserved addresses, of which allocators take gigabytes.
+fn enforce(limits: Limits) -> ! {
+    loop {
+        thread::sleep(CHECK_INTERVAL);
+        if clock_gettime(ClockId::ProcessCPUTime).tv_sec as u64 >= limits.cpu_seconds {
+            exit(EXIT_TIME);
+        }
+        if system::resident_bytes() > Some(limits.memory_bytes) {
+            exit(EXIT_MEMORY);
+        }
+    }
+}
