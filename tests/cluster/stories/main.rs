@@ -29,6 +29,7 @@ mod calls_inspected;
 mod certificates;
 mod cli_replies;
 mod clock_and_chance;
+mod compiler;
 mod copies;
 mod databases;
 mod deploy;

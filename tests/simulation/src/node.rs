@@ -70,6 +70,8 @@ pub(crate) struct SimNode {
     pub(crate) recover: bool,
     /// Whether it starts the previous version of hostd, which does not know the newest rules.
     pub(crate) older: bool,
+    /// The digest of a component at which its compiler crashes.
+    pub(crate) compiler_fails_at: Option<[u8; 32]>,
     /// Which of [`Fixtures::older`] that is. All nodes of a run have the same.
     older_release: usize,
     /// Whether it is started with `--policy`.
@@ -180,6 +182,7 @@ impl SimNode {
             recover: false,
             older: false,
             guarded: false,
+            compiler_fails_at: None,
             store: None,
             erase_after: None,
             checkpoint,
@@ -267,6 +270,7 @@ impl SimNode {
             formation: self.formation.clone(),
             peers: self.peers.clone(),
             recover: self.recover,
+            compiler_fails_at: self.compiler_fails_at,
             older: self.older.then_some(self.older_release),
             checkpoint: self.checkpoint,
             election_timeout: self.election_timeout,
@@ -436,6 +440,7 @@ struct Begin {
     formation: Formation,
     peers: Option<hostd::Peers>,
     recover: bool,
+    compiler_fails_at: Option<[u8; 32]>,
     older: Option<usize>,
     checkpoint: CheckpointPolicy,
     election_timeout: Duration,
@@ -469,7 +474,11 @@ impl Begin {
         } else {
             &self.fixtures.engine
         };
-        let machine = Machine::open_with(Arc::clone(engine), state, self.store)
+        let engine = match self.compiler_fails_at {
+            Some(digest) => Arc::new(engine.with_compiler_failing_at(digest)),
+            None => Arc::clone(engine),
+        };
+        let machine = Machine::open_with(engine, state, self.store)
             .map_err(|error| format!("{STATE_FILE}: {error}"))?;
         let log = LogDisk {
             backend: Box::new(

@@ -89,7 +89,7 @@ const MODULES: [(&Step, &str); 11] = [
     ),
     (
         &PLUGINS,
-        "bad_calls bad_plugins calls_inspected deploy develop sites failed_timers follow hostile_uploads large_migrations live_plugins log \
+        "bad_calls bad_plugins calls_inspected compiler deploy develop sites failed_timers follow hostile_uploads large_migrations live_plugins log \
          mirror orset plugin_life plugin_logs plugin_profile read_lanes recipes schema_upgrades settings slow_commands slow_compilation timeseries zones",
     ),
     (

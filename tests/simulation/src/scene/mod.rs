@@ -5,6 +5,7 @@
 mod bad_entry;
 mod careless;
 mod erasure;
+mod failing_compiler;
 mod renewed_founder;
 mod scripts;
 mod template;

@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PluginChange, PolicyChange, Reply};
 
 use super::{
-    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, careless, erasure, quiet, renewed_founder,
-    template,
+    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, careless, erasure, failing_compiler, quiet,
+    renewed_founder, template,
 };
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
@@ -39,6 +39,8 @@ pub(crate) enum Script {
     Erasure,
     /// A follower repeats a write at the next leader, and the write's session has expired by then
     ExpiredSession,
+    /// One node's compiler crashes at a plugin, before and after the others have committed it
+    FailingCompiler,
     /// A deposed leader gets a read, and then answers to messages that it had sent before
     LateAnswers,
     /// An operator skips a command on one node only, although the others have applied it
@@ -64,6 +66,11 @@ pub(crate) enum Script {
 impl Script {
     /// Plays it in a new cluster.
     pub(crate) fn run(self, seed: u64, loud: bool, fixtures: Fixtures) -> Outcome {
+        if let Self::FailingCompiler = self {
+            // The simulation's thread must find the code in the cache: see `Fixtures::compile_installed_later`.
+            let compiled = fixtures.engine.compile(&fixtures.tallies[0]);
+            compiled.expect("it is a plugin");
+        }
         run::or_exit(run::simulating(seed, loud, move |trace| {
             let mut scene = Scene::begin(&self.plan(seed), fixtures, trace);
             let violation = self.play(&mut scene).err();
@@ -102,6 +109,7 @@ impl Script {
             Self::Erasure => erasure::play(scene),
             Self::DeposedEntry => erasure::deposed_entry(scene),
             Self::ExpiredSession => expired_session(scene),
+            Self::FailingCompiler => failing_compiler::play(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),
             Self::RemovedPlugin => removed_plugin(scene),
