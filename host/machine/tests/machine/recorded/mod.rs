@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::common::{Disk, Rig, compilers, engine};
 
 /// Each is named after the commit that made it.
-const RECORDINGS: &[&str] = &["a8cfe39", "2ad8567", "5e85c3a", "4903b62"];
+const RECORDINGS: &[&str] = &["a8cfe39", "2ad8567", "5e85c3a", "4903b62", "2604518e"];
 
 /// The name of the target is part of the state. No recorded result depends on the real one.
 const TARGET: &str = "x86_64-unknown-linux-gnu";

@@ -3,6 +3,7 @@
 mod deploys;
 mod logins;
 mod passwords;
+mod queries;
 mod refusals;
 mod steps;
 
@@ -74,6 +75,7 @@ pub(super) fn record() -> Vec<Step> {
         passwords::record,
         deploys::record,
         steps::record,
+        queries::record,
         erasure,
         access_rules,
     ] {
