@@ -41,7 +41,7 @@ pub(super) fn play(scene: &mut Scene) -> Result<(), Violation> {
         "the node does not return",
     )?;
     let answer = install(scene).map_err(|error| error.to_string());
-    let cause = format!("node {failing}: the compiler crashed");
+    let cause = format!("node {failing}: the component cannot be compiled");
     ensure(
         answer.as_ref().is_err_and(|it| it.contains(&cause)),
         format!("a plugin that a node cannot compile is answered with {answer:?}"),
