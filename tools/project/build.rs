@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 13] = [
+const CRATES: [&str; 14] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
@@ -20,6 +20,7 @@ const CRATES: [&str; 13] = [
     "host/query",
     "host/schema",
     "host/store",
+    "host/subprocess",
 ];
 
 /// What is taken of each crate, if it exists.

@@ -36,10 +36,10 @@ const FILL: &[u8] = &[
 ];
 
 /// Adds the adapter if the module has one of these imports, given as module and name.
-pub(crate) fn adapt(
-    encoder: ComponentEncoder,
+pub(crate) fn adapt<'a>(
+    encoder: &'a mut ComponentEncoder,
     imports: &[(&str, &str)],
-) -> Result<ComponentEncoder> {
+) -> Result<&'a mut ComponentEncoder> {
     let is_needed = |name: &&str| imports.contains(&(MODULE, *name));
     if !FUNCTIONS.iter().any(is_needed) {
         return Ok(encoder);
@@ -47,7 +47,7 @@ pub(crate) fn adapt(
     let (mut resolve, mut adapter) = (Resolve::default(), adapter());
     let package = resolve.push_str("random.wit", WIT)?;
     let world = resolve.select_world(&[package], None)?;
-    embed_component_metadata(&mut adapter, &resolve, world, StringEncoding::UTF8)?;
+    embed_component_metadata(&mut adapter, &resolve, world, StringEncoding::UTF8, false)?;
     encoder.adapter(MODULE, &adapter)
 }
 

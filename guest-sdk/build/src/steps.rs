@@ -257,7 +257,7 @@ pub fn without(component: &[u8]) -> &[u8] {
             Payload::CustomSection(section) if section.name() == SECTION => {
                 return &component[..end];
             }
-            _ => end = payload.as_section().map_or(end, |it| it.1.end),
+            _ => end = payload.as_section().map_or(end, |it| it.1.end as usize),
         }
     }
     component

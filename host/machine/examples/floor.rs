@@ -90,7 +90,7 @@ fn core_module(component: &[u8]) -> &[u8] {
         .filter_map(|payload| match payload {
             Ok(Payload::ModuleSection {
                 unchecked_range, ..
-            }) => component.get(unchecked_range),
+            }) => component.get(unchecked_range.start as usize..unchecked_range.end as usize),
             _ => None,
         });
     modules.max_by_key(|it| it.len()).unwrap_or(component)

@@ -111,7 +111,7 @@ fn main() -> ExitCode {
     let engine = Arc::new(engine.up_to_cluster_version(version));
     let identity = engine.honours().last().expect("a version").clone();
     let begun = Instant::now();
-    let plugin = engine.compile(&component).expect("a plugin");
+    let _plugin = engine.compile(&component).expect("a plugin");
     let metered = begun.elapsed();
     let older = begun.elapsed().saturating_sub(metered);
     println!("compiled in {metered:.2?}, and for an older cluster version in {older:.2?}");

@@ -85,9 +85,9 @@ fn foreign() -> Vec<u8> {
     let package = resolve.push_source("foreign.wit", FOREIGN).unwrap();
     let world = resolve.select_world(&[package], Some("plugin")).unwrap();
     let mut module = core_module();
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
-    let mut encoder = ComponentEncoder::default().module(&module).unwrap();
-    encoder.encode().unwrap()
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
+    let mut encoder = ComponentEncoder::default();
+    encoder.module(&module).unwrap().encode().unwrap()
 }
 
 /// The core module with the imports and exports of the foreign world.

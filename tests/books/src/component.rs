@@ -111,7 +111,8 @@ impl Version {
         for (key, item) in newest.unwrap().1.imports.clone() {
             resolve.worlds[world].imports.entry(key).or_insert(item);
         }
-        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)
+            .unwrap();
         let mut component = hostd_plugin_build::componentize(&module).unwrap();
         hostd_plugin_build::steps::embed(&self.steps.iter().collect::<Vec<_>>(), &mut component)
             .unwrap();

@@ -36,7 +36,7 @@ const LINUX_FILES: [(&str, &str); 4] = [
 ];
 
 /// The SDK, and the real machine for its tests. Crates that hostctl 0.2.0 made depend on them by their installed path.
-const SDK: [&str; 12] = [
+const SDK: [&str; 13] = [
     "Cargo.toml",
     "Cargo.lock",
     "guest-sdk",
@@ -48,6 +48,7 @@ const SDK: [&str; 12] = [
     "host/query",
     "host/schema",
     "host/store",
+    "host/subprocess",
     "wit",
 ];
 

@@ -42,12 +42,14 @@ pub(super) fn split(
                     imported += u32::from(matches!(import?.ty, TypeRef::Func(_)));
                 }
             }
-            Payload::CodeSectionStart { range, .. } => code_start = range.start,
+            Payload::CodeSectionStart {
+                unchecked_range, ..
+            } => code_start = unchecked_range.start as usize,
             Payload::CodeSectionEntry(body) => bodies.push(body.clone()),
             _ => {}
         }
         if let Some((id, range)) = payload.as_section() {
-            let data = &module[range];
+            let data = &module[range.start as usize..range.end as usize];
             stripped.section(&RawSection { id, data });
         }
     }
@@ -76,8 +78,9 @@ pub(super) fn split(
     let (mut lines, mut compiled) = (SourceLines::default(), BTreeSet::new());
     for (function, body) in (imported..).zip(bodies) {
         let operators = body.get_operators_reader()?.into_iter_with_offsets();
+        let operators = operators.map(|it| it.map(|(operator, at)| (operator, at as usize)));
         let operators = operators.collect::<Result<Vec<_>, _>>()?;
-        let start = body.range().start;
+        let start = body.range().start as usize;
         let entry = operators.iter().take(LOOK_AHEAD).find_map(|it| place(it.1));
         lines.add(function, 0, entry.as_ref());
         // Fuel is checked at loops and at the start of functions. Safe Rust traps only at these other instructions.

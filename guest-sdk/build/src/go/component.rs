@@ -37,7 +37,7 @@ pub(super) fn make(module: &[u8]) -> Result<Vec<u8>> {
         let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
         let world = resolve.select_world(&[package], None)?;
         let mut module = module.to_vec();
-        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8)?;
+        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)?;
         let component = ComponentEncoder::default()
             .module(&module)?
             .adapter(PREVIEW_1, &adapter)?

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use anyhow::Result;
-use wasm_encoder::{ConstExpr, DataSection, InstructionSink, MemArg};
+use wasm_encoder::{ConstExpr, DataSection, InstructionSink, MemArg, MemArgTarget};
 use wasmparser::{FunctionBody, Operator};
 
 /// The linker gives each function 16 addresses from 0 on, and the data follow. Nothing is stored there, because code is not in
@@ -61,12 +61,13 @@ impl Pool {
                 && self.addresses.contains(&value)
                 && let Some(offset) = *slots.entry(value).or_insert_with(|| self.add(value))
             {
-                new.extend_from_slice(&old[copied..at - start]);
-                copied = code.original_position() - start;
+                new.extend_from_slice(&old[copied..(at - start) as usize]);
+                copied = (code.original_position() - start) as usize;
                 let slot = MemArg {
                     offset,
                     align: 2,
-                    memory_index: 0,
+                    target: MemArgTarget::Memory(0),
+                    ordering: None,
                 };
                 InstructionSink::new(&mut new)
                     .i32_const(0)

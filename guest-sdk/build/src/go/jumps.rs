@@ -15,6 +15,7 @@ const NOP: u8 = 0x01;
 pub(super) fn make_direct(body: &mut [u8]) -> Result<usize> {
     let code = FunctionBody::new(BinaryReader::new(body, 0)).get_operators_reader()?;
     let code = code.into_iter_with_offsets();
+    let code = code.map(|it| it.map(|(operator, at)| (operator, at as usize)));
     let code = code.collect::<Result<Vec<_>, _>>()?;
     let jumps = forward_jumps(&code).unwrap_or_default();
     for &Jump { start, end, depth } in &jumps {

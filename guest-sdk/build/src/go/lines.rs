@@ -69,7 +69,7 @@ pub(super) fn find(module: &[u8], own: &str) -> Result<(Vec<u8>, SourceLines)> {
             _ => {}
         }
         if let Some((id, range)) = payload.as_section() {
-            let data = &module[range];
+            let data = &module[range.start as usize..range.end as usize];
             out.section(&RawSection { id, data });
         }
     }
@@ -140,12 +140,13 @@ impl Function {
         lines: &mut SourceLines,
     ) -> Result<Vec<u8>> {
         let code = body.get_operators_reader()?.into_iter_with_offsets();
+        let code = code.map(|it| it.map(|(operator, at)| (operator, at as usize)));
         let code = code.collect::<Result<Vec<_>, _>>()?;
         let (loops, jumps) = self.loops(&code)?;
         let (function, added) = (imported + self.number, loops.len() as u32);
         lines.add(function, 0, self.place(0));
 
-        let (old, start) = (body.as_bytes(), body.range().start);
+        let (old, start) = (body.as_bytes(), body.range().start as usize);
         let mut new = old[..code[0].1 - start].to_vec();
         // The blocks that are open inside the outer loop, while that is open.
         let mut depth = None;

@@ -101,6 +101,7 @@ fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
             &resolve,
             world,
             StringEncoding::UTF8,
+            false,
         )?;
     }
     ComponentEncoder::default().module(&module)?.encode()

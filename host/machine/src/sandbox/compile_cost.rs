@@ -44,7 +44,7 @@ pub(super) fn check(component: &[u8]) -> Result<(), PluginError> {
             Payload::CodeSectionEntry(body) => {
                 parts += 1;
                 let own = function(&body, width).map_err(invalid)?;
-                if own > FUNCTION_UNITS_MAX || body.range().len() > FUNCTION_BYTES_MAX {
+                if own > FUNCTION_UNITS_MAX || body.as_bytes().len() > FUNCTION_BYTES_MAX {
                     return Err(too_costly(&format!(
                         "the function at byte {} is too large, or has too many locals alive over too \
                          many branches",
@@ -117,7 +117,7 @@ fn function(body: &FunctionBody<'_>, width: u64) -> Result<u64, BinaryReaderErro
             _ => {}
         }
     }
-    Ok((body.range().len() as u64)
+    Ok((body.as_bytes().len() as u64)
         .saturating_add(locals / 6)
         .saturating_add(branches.saturating_mul(branches) / 100)
         .saturating_add(handed / 2)

@@ -18,6 +18,8 @@ use serde_bytes::{ByteBuf, Bytes};
 use wasmparser::{Parser, Payload};
 use wasmtime::{CacheStore, Config};
 
+use super::meter::span;
+
 /// Functions that the last compilation has not used are kept up to this total size. They may belong to another plugin.
 const UNUSED_BYTES_MAX: usize = 16 << 20;
 
@@ -97,7 +99,7 @@ impl CacheStore for FunctionCache {
 pub(super) fn imports(component: &[u8]) -> &[u8] {
     let mut payloads = Parser::new(0).parse_all(component).flatten();
     let section = payloads.find_map(|payload| match payload {
-        Payload::ImportSection(section) => component.get(section.range()),
+        Payload::ImportSection(section) => component.get(span(section.range())),
         _ => None,
     });
     section.unwrap_or_default()

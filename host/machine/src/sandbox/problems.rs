@@ -46,9 +46,7 @@ pub enum PluginError {
         problem: Box<PluginError>,
     },
     /// The compiler has failed, or exceeded a limit, with a file that no cluster has accepted yet. It is never an outcome.
-    #[error(
-        "the compiler {0}. Make the component smaller or simpler, or build it with another version of its toolchain"
-    )]
+    #[error("the component cannot be compiled: the compiler {0}")]
     Compiler(String),
     /// The component imports something that hostd does not provide.
     #[error("the component imports `{name}`, which hostd does not provide; it provides {provided}")]
@@ -64,7 +62,7 @@ pub enum PluginError {
         "the component does not export `{0}`: it was made for another world than hostd:plugin/plugin"
     )]
     #[serde(skip)]
-    MissingExport(&'static str),
+    MissingExport(#[serde(skip)] &'static str),
     /// An import or export has the right name and the wrong type.
     #[error("an import or export has other types than hostd:plugin/plugin: {0}")]
     #[serde(skip)]

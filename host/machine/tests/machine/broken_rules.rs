@@ -112,10 +112,15 @@ fn component_of(text: &str, exports: &str) -> Vec<u8> {
     let own = resolve.push_str("own.wit", &own).unwrap();
     for (package, encoding) in [(own, StringEncoding::UTF8), (wasi, StringEncoding::UTF16)] {
         let world = resolve.select_world(&[package], None).unwrap();
-        embed_component_metadata(&mut module, &resolve, world, encoding).unwrap();
+        embed_component_metadata(&mut module, &resolve, world, encoding, false).unwrap();
     }
-    let encoder = ComponentEncoder::default().module(&module);
-    encoder.unwrap().validate(true).encode().unwrap()
+    let mut encoder = ComponentEncoder::default();
+    encoder
+        .module(&module)
+        .unwrap()
+        .validate(true)
+        .encode()
+        .unwrap()
 }
 
 /// A body that runs the code with the number `N` for `execute 000N`.

@@ -156,7 +156,7 @@ fn a_core_module_is_wrapped_in_the_same_code() {
             // The first is the plugin's own.
             section if is_inside && modules > 1 => {
                 if let Some((_, range)) = section.as_section() {
-                    added.update(&component[range]);
+                    added.update(&component[range.start as usize..range.end as usize]);
                 }
             }
             _ => {}

@@ -10,8 +10,7 @@ use wasm_encoder::{
     ComponentType, ComponentTypeRef, InstanceType, ModuleArg, ModuleType, RawSection,
 };
 
-use crate::broken_rules::plugin;
-use crate::common::{Disk, Log, Rig, compilers, engine};
+use crate::common::{Disk, Rig, compilers, engine};
 use crate::recorded::instructions::running;
 
 /// A machine with a plugin whose command calls `$walk` with its argument.

@@ -140,15 +140,13 @@ impl Compiler {
             match response {
                 Ok(()) => tally.ready.push(id),
                 Err(failure) if is_compiling(&failure) => tally.compiling.push(id),
-                // If this node refuses the component, so does every other. An error of another node may only
-                // concern that node.
                 Err(failure)
                     if id == self.cluster.id() && failure.code == FailureCode::InvalidArgument =>
                 {
                     return Err(failure);
                 }
-                // The activation would stop that node.
-                Err(failure) if failure.code == FailureCode::NoSpace => {
+                // The activation would stop that node. With another version of hostd, it could also refuse what this one accepts.
+                Err(failure) if is_refusal(&failure) => {
                     let message = format!("node {id}: {}", failure.message);
                     return Err(Failure::new(FailureCode::InvalidArgument, message));
                 }
@@ -163,6 +161,18 @@ impl Compiler {
         tally.result(left > LAST_ATTEMPT)?;
         if is_ready_here {
             let plugin = self.compiled_plugin(digest).await?;
+            if self
+                .cluster
+                .state()
+                .latest()
+                .needs_newer_cluster_version(&plugin)
+            {
+                let message = format!(
+                    "this version needs cluster version {}, which the cluster reaches once all its nodes are upgraded; see `hostctl status`",
+                    plugin.cluster_version_min()
+                );
+                return Err(Failure::new(FailureCode::InvalidArgument, message));
+            }
             self.provide_zones(&plugin, deadline).await?;
         }
         Ok(())
@@ -191,13 +201,6 @@ impl Compiler {
         let prepared = async {
             let plugin = self.compile_stored(digest, deadline).await?;
             let view = self.cluster.state().latest();
-            if view.needs_newer_cluster_version(&plugin) {
-                let message = format!(
-                    "this version needs cluster version {}, which the cluster reaches once all its nodes are upgraded; see `hostctl status`",
-                    plugin.cluster_version_min()
-                );
-                return Err(Failure::new(FailureCode::InvalidArgument, message));
-            }
             view.plugins()
                 .check_address_space(&plugin)
                 .map_err(|fault| Failure::new(FailureCode::NoSpace, fault.to_string()))
@@ -289,6 +292,11 @@ impl Compiler {
         }
         compiled
     }
+}
+
+/// Whether a node has answered that it cannot run a component.
+fn is_refusal(failure: &Failure) -> bool {
+    [FailureCode::InvalidArgument, FailureCode::NoSpace].contains(&failure.code)
 }
 
 /// To a client, a failure of the compiler is a refusal of its component, which it must not send again.

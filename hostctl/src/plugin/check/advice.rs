@@ -85,6 +85,11 @@ impl From<PluginError> for Problem {
                 "build it optimised (`hostctl plugin build` without --debug); split a generated function \
                  that is very long into several",
             ),
+            PluginError::Compiler(_) => (
+                "compiler",
+                "build it optimised, and split very long generated functions and tables; docs/reference/limits.md has the \
+                 compiler's limits",
+            ),
             PluginError::Feature { .. } => (
                 "feature",
                 "remove the compiler's option that turns it on, such as `-C target-feature` in RUSTFLAGS or .cargo/config.toml; \

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use wasm_encoder::reencode::{Reencode, utils};
-use wasmparser::{FunctionBody, MemArg, Operator, RefType};
+use wasmparser::{FunctionBody, MemArg, MemArgTarget, Operator, RefType};
 
 use super::Error;
 use super::counters::FRAME_BYTES;
@@ -69,7 +69,10 @@ impl Functions {
         let mut access = Access(None);
         access.instruction(operator.clone())?;
         Ok(access.0.is_some_and(|place| {
-            let pages_max = self.memories[place.memory as usize].maximum;
+            let MemArgTarget::Memory(memory) = place.target else {
+                return true;
+            };
+            let pages_max = self.memories[memory as usize].maximum;
             place.offset + 16 > pages_max.unwrap_or(1 << 16) << 16
         }))
     }

@@ -9,7 +9,7 @@ use wasm_encoder::{BlockType, Function, InstructionSink, ValType};
 use wasmparser::{FuncType, FunctionBody, MemoryType, Operator, TableType};
 
 use super::counters::Counters;
-use super::{ADDED, Error};
+use super::{ADDED, Error, span};
 
 /// Fuel for entering a function.
 const ENTRY_FUEL: i64 = 1;
@@ -76,7 +76,7 @@ impl Functions {
         let mut operators = body.get_operators_reader()?;
         while !operators.eof() {
             let (operator, from) = operators.read_with_offset()?;
-            let place = from - start..operators.original_position() - start;
+            let place = span(from - start..operators.original_position() - start);
             while let Some(offset) = offsets.next_if(|offset| (**offset as usize) < place.end) {
                 *offset = writer.code.byte_len() as u32;
             }

@@ -25,6 +25,8 @@ mod module;
 mod tests;
 mod verify;
 
+use std::ops::Range;
+
 use wasmparser::WasmFeatures;
 use wasmtime::{CodeBuilder, Engine};
 
@@ -56,6 +58,11 @@ const INTRINSICS: [(&str, &[&str], bool); 3] = [
 const ADDED: u32 = INTRINSICS.len() as u32;
 
 type Error = wasm_encoder::reencode::Error;
+
+/// A range of the parser, as a range of the slice that it reads.
+pub(super) fn span(range: Range<u64>) -> Range<usize> {
+    range.start as usize..range.end as usize
+}
 
 impl Metered {
     /// Compiles the component. Only a store whose data begins with [`Counters`] may instantiate the result.

@@ -13,7 +13,7 @@ use wasmparser::{
 };
 
 use super::counters::Counters;
-use super::{ADDED, IMPORT, INTRINSICS};
+use super::{ADDED, IMPORT, INTRINSICS, span};
 
 const COUNTERS: [usize; 4] = [
     offset_of!(Counters, fuel),
@@ -58,10 +58,10 @@ pub(super) fn verify(binary: &[u8], prelude: &[u8]) -> Result<(), Unverified> {
                 encoding: wasmparser::Encoding::Module,
                 ..
             } => intrinsics = Intrinsics::default(),
-            Payload::Version { range, .. } => prelude_end = range.start + prelude.len(),
+            Payload::Version { range, .. } => prelude_end = range.start + prelude.len() as u64,
             Payload::ComponentSection {
                 unchecked_range, ..
-            } => has_prelude(binary.get(unchecked_range).unwrap_or_default())?,
+            } => has_prelude(binary.get(span(unchecked_range)).unwrap_or_default())?,
             payload
                 if payload
                     .as_section()

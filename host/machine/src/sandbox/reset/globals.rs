@@ -17,6 +17,8 @@ use wasmparser::{
     Validator,
 };
 
+use crate::sandbox::meter::span;
+
 use crate::sandbox::shared_buffer::ABSENT;
 
 /// `func() -> list<u8>`: saves the globals, and returns the whole memory.
@@ -70,7 +72,7 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
             Payload::ModuleSection {
                 unchecked_range, ..
             } => {
-                let (module, state) = export_state(component.get(unchecked_range.clone())?)?;
+                let (module, state) = export_state(component.get(span(unchecked_range.clone()))?)?;
                 modules.push(state);
                 raw(payload.as_section()?.0, &module).append_to(&mut out);
                 continue;
@@ -95,7 +97,7 @@ pub(in crate::sandbox) fn instrument(component: &[u8], instances_max: u32) -> Op
         if depth == 1
             && let Some((id, range)) = payload.as_section()
         {
-            raw(id, &component[range]).append_to(&mut out);
+            raw(id, &component[span(range)]).append_to(&mut out);
         }
     }
     let types = types?;
@@ -234,7 +236,7 @@ fn export_state(module: &[u8]) -> Option<(Vec<u8>, State)> {
                     index.encode(&mut added);
                     count += 1;
                 }
-                let mut own = BinaryReader::new(&module[section.range()], 0);
+                let mut own = BinaryReader::new(&module[span(section.range())], 0);
                 own.read_var_u32().ok()?;
                 let mut data = Vec::new();
                 count.encode(&mut data);
@@ -264,7 +266,7 @@ fn export_state(module: &[u8]) -> Option<(Vec<u8>, State)> {
             _ => {}
         }
         if let Some((id, range)) = payload.as_section() {
-            out.section(&raw(id, &module[range]));
+            out.section(&raw(id, &module[span(range)]));
         }
     }
     let is_stateless = state.globals.is_empty() && !state.has_memory;
@@ -310,7 +312,8 @@ fn saving_module(instances: &[(u32, &State)], memory_owner: u32, has_call: bool)
     let at = |offset| MemArg {
         offset,
         align: 0,
-        memory_index: 0,
+        target: wasm_encoder::MemArgTarget::Memory(0),
+        ordering: None,
     };
     let [mut save, mut after_save, mut restore] = [(); 3].map(|()| Function::new([]));
     for global in 0..count {

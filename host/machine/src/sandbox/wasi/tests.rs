@@ -4,9 +4,10 @@ use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 
 use super::*;
 use crate::Engine;
+use crate::sandbox::code::Unlinked;
+use crate::sandbox::compiler::Attempt;
 use crate::sandbox::errors::sorted;
 use crate::sandbox::probe::Probe;
-use crate::sandbox::source_lines::SourceLines;
 
 /// Runs `body` while an instance is made, and returns the message of its failure. It can call `$now`, `$complain` and `$exit`.
 fn start(is_typed: bool, body: &str) -> Option<String> {
@@ -35,13 +36,15 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
     let package = resolve.push_str("start.wit", world).unwrap();
     let world = resolve.select_world(&[package], None).unwrap();
     let mut module = wat::parse_str(module).unwrap();
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
-    let mut encoder = ComponentEncoder::default().module(&module).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
+    let component = ComponentEncoder::default()
+        .module(&module)
+        .unwrap()
+        .encode()
+        .unwrap();
 
     let engine = Engine::new().unwrap();
-    let code = engine
-        .unlinked(&encoder.encode().unwrap(), SourceLines::default())
-        .unwrap();
+    let code = Unlinked::new(&engine, &component, Attempt::Committed).unwrap();
     let code = code.link(&linker(&engine.linker, &code.component).unwrap());
     let started = sorted(Probe::new(&engine, &code.unwrap())).unwrap();
     started.err().map(|rejection| rejection.message)

@@ -47,7 +47,7 @@ fn install(cluster_version: u32, imports: &str, databases: u32, properties: &str
     );
     let mut module = wat::parse_str(text).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("backend");
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let log = Log::bootstrapped(Vec::new()).with_cluster_version(cluster_version);
     let mut rig = Rig::new();
     rig.follow(&log);

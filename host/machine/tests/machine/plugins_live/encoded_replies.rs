@@ -45,7 +45,7 @@ fn call(cluster_version: u32, reply: &str, exports: &str) -> Outcome {
     let (mut resolve, world) = hostd_plugin_build::wit::parsed("backend");
     let exports = &mut resolve.worlds[world].exports;
     exports.retain(|key, _| text.contains(&format!("(export {:?})", key.clone().unwrap_name())));
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let component = hostd_plugin_build::componentize(&module).unwrap();
     let mut rig = Rig::new();
     rig.follow(&Log::bootstrapped(vec![component]).with_cluster_version(cluster_version));

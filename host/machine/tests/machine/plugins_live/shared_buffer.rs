@@ -58,7 +58,7 @@ fn outcome(cluster_version: u32, (address, bytes): (u32, u32), size: u32) -> Out
     );
     let mut module = wat::parse_str(text).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("application");
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let plugin = hostd_plugin_build::componentize(&module).unwrap();
     let mut rig = Rig::new();
     rig.follow(&Log::bootstrapped(vec![plugin]).with_cluster_version(cluster_version));

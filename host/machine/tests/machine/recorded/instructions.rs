@@ -60,7 +60,8 @@ pub(super) fn component(name: &str) -> Vec<u8> {
 /// A plugin whose command `execute` runs `body`, with the first four bytes of its argument in `$case`, and replies with `$reply`.
 /// `items` are added to its module.
 pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
-    let encoder = ComponentEncoder::default().module(&core_module(name, body, items));
+    let mut encoder = ComponentEncoder::default();
+    let encoder = encoder.module(&core_module(name, body, items));
     encoder.unwrap().validate(true).encode().unwrap()
 }
 
@@ -68,7 +69,7 @@ pub(crate) fn running(name: &str, body: &str, items: &str) -> Vec<u8> {
 pub(crate) fn core_module(name: &str, body: &str, items: &str) -> Vec<u8> {
     let mut module = wat::parse_str(module_text(name, body, items)).unwrap();
     let (resolve, world) = hostd_plugin_build::wit::parsed("plugin");
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     module
 }
 

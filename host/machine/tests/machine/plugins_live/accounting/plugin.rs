@@ -85,7 +85,8 @@ impl Version {
                 resolve.worlds[world].imports.insert(key, item);
             }
         }
-        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+        embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)
+            .unwrap();
         hostd_plugin_build::componentize(&module).unwrap()
     }
 

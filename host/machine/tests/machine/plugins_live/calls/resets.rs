@@ -132,7 +132,7 @@ fn counting(declarations: &str, initialize: &str, body: &str) -> Vec<u8> {
     let (mut resolve, world) = hostd_plugin_build::wit::parsed("logic");
     let exports = &mut resolve.worlds[world].exports;
     exports.retain(|key, _| text.contains(&format!("(export {:?})", key.clone().unwrap_name())));
-    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+    embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     hostd_plugin_build::componentize(&module).unwrap()
 }
 
