@@ -96,6 +96,8 @@ struct Kv;
         fuel_per_command = 4_000_000_000,
         memory_bytes_max = 256 << 20,
         reply_bytes_max = 32 << 20,
+        // For keys of 4 KiB: the row of an expiry has a letter and 8 bytes of time in front of the key.
+        key_bytes_max = 4_096 + 9,
         events_max = 100_000,
         event_bytes_max = 16 << 20
     ],

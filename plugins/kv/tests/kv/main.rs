@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hostd_testing::{Host, Reply, host};
+use hostd_testing::{Host, RejectionCode, Reply, host};
 
 mod consuming;
 mod large_strings;
@@ -94,6 +94,29 @@ fn a_thousand_keys_with_the_same_expiry_are_removed_by_the_timer() {
     assert_eq!(host.advance(Duration::from_mins(1)), 2);
     assert_eq!(integer(&mut host, "dbsize", &[]), 1);
     assert_eq!(host.next_timer(), None);
+}
+
+#[test]
+fn a_key_of_4096_bytes_can_have_any_type_and_a_ttl() {
+    let mut host = host!();
+    let key = "k".repeat(4_096);
+    for words in [
+        &["set", "v"][..],
+        &["hset", "field", "v"],
+        &["rpush", "v"],
+        &["sadd", "v"],
+        &["zadd", "1", "v"],
+        &["xadd", "*", "field", "v"],
+    ] {
+        let arguments = [&[key.as_str()], &words[1..]].concat();
+        host.call(words[0], &arguments).unwrap();
+        assert_eq!(integer(&mut host, "expire", &[&key, "10"]), 1);
+        assert_eq!(scan(&mut host, "0", "10").1, [key.as_str()]);
+        host.advance(Duration::from_secs(11));
+        assert_eq!(integer(&mut host, "dbsize", &[]), 0, "{words:?}");
+    }
+    let refused = host.call("set", &[&format!("{key}k"), "v", "EX", "10"]);
+    assert_eq!(refused.unwrap_err().code, RejectionCode::TooLarge);
 }
 
 #[test]
