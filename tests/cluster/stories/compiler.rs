@@ -59,6 +59,7 @@ fn wait_ended(process: u32) -> Result<()> {
     wait_for("the compiler ends", WAIT_TIMEOUT, || {
         !fs::read_to_string(&stat).is_ok_and(|it| !it.contains(") Z "))
     })
+    .map(drop)
 }
 
 fn ensure_small(cluster: &Cluster) -> Result<()> {
