@@ -9,7 +9,6 @@ use hostd_jwt::{DOCUMENT_BYTES_MAX, Fetch, KeyStatus, Provider, TokenError, Veri
 use hostd_machine::Views;
 use hostd_machine::policy::JWT_PREFIX;
 use hostd_outbox::{Attempt, ClientSettings, HttpTransport, Transport as _};
-use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_PROVIDERS};
 use hostd_protocol::logins::issuer_and_user;
 use hostd_protocol::outbox::Endpoint;
 use hostd_protocol::principal::split_subject;
@@ -89,19 +88,13 @@ impl EndUsers {
     /// The end user that has this token. `None` if the secret is not a JWT.
     pub(crate) fn authenticate(
         &self,
-        cluster_version: u32,
         from: SocketAddr,
         secret: &str,
     ) -> Option<Result<Caller, Failure>> {
-        is_token(secret).then(|| self.verify(cluster_version, from, secret.trim_end()))
+        is_token(secret).then(|| self.verify(from, secret.trim_end()))
     }
 
-    fn verify(
-        &self,
-        cluster_version: u32,
-        from: SocketAddr,
-        token: &str,
-    ) -> Result<Caller, Failure> {
+    fn verify(&self, from: SocketAddr, token: &str) -> Result<Caller, Failure> {
         let Some(inner) = &self.0 else {
             let message = "this node accepts no JSON Web Tokens; start it with --jwt-issuer and --jwt-audience";
             return Err(Failure::new(FailureCode::Unauthenticated, message));
@@ -115,22 +108,7 @@ impl EndUsers {
             Failure::new(code, error.to_string())
         })?;
         let (name, _) = split_subject(&user.subject);
-        // An older member would accept a named provider's subjects from its own issuer.
-        let (users, needed) = match name {
-            Some(_) => ("the users of a named provider", VERSION_PROVIDERS),
-            None => ("end users", VERSION_END_USERS),
-        };
-        // A node that is still joining has an older version too, so this may pass.
-        if cluster_version < needed {
-            let message = format!(
-                "{users} need cluster version {needed}, and this node is at {cluster_version}; try again when it \
-                 has joined and all members are upgraded"
-            );
-            return Err(Failure::new(FailureCode::Overloaded, message));
-        }
-        if cluster_version >= VERSION_PROVIDERS {
-            inner.check_name(name)?;
-        }
+        inner.check_name(name)?;
         Ok(Caller {
             identity: format!("{JWT_PREFIX}{}", user.subject).into(),
             from,

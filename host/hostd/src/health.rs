@@ -17,7 +17,9 @@ pub(crate) fn checks(replica: &Replica, credentials: &CurrentCredentials) -> Vec
     vec![
         check(
             "member",
-            (!founded).then(|| "this node is not a member of a cluster yet".to_owned()),
+            (!founded)
+                .then(|| "this node is not a member of a cluster yet".to_owned())
+                .or_else(|| replica.old_version()),
         ),
         check("raft", replica.indecision().map(|failure| failure.message)),
         check(

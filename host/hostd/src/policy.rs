@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hostd_pki::ADMIN;
-use hostd_protocol::operation::EXACT_RULES;
 use hostd_protocol::{
     CallError, Command, Failure, FailureCode, Grant, Policy, PolicyChange, RejectionCode, Rule,
     TokenChange,
@@ -159,13 +158,6 @@ async fn step(service: &Service, rules: &[Rule], starts_cluster: bool) -> Result
         return Err(Problem::NotNew);
     }
     let change = PolicyChange::Allow(rules.to_vec());
-    let version = service
-        .cluster_version(deadline)
-        .await
-        .map_err(Problem::ForNow)?;
-    if change.has_exact_rules() && version < EXACT_RULES.version {
-        return Err(Problem::ForNow(EXACT_RULES.unsupported()));
-    }
     // No client can have the empty name, so no rule can give it rights.
     match service.change_policy("", change, deadline).await {
         Ok(_) => {

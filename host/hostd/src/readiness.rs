@@ -65,7 +65,9 @@ pub(crate) async fn problem(replica: &Replica, within: Duration) -> Option<Strin
             .await
             .then(|| replica.indecision())
             .flatten();
-        return Some(removal.unwrap_or(failure).message);
+        let reason = removal.map(|it| it.message);
+        let reason = reason.or_else(|| replica.old_version().filter(|_| !replica.is_held()));
+        return Some(reason.unwrap_or(failure.message));
     }
     if begun.elapsed() > within {
         return Some("this node is catching up with the leader".into());

@@ -104,6 +104,7 @@ impl Outbox {
     }
 
     async fn follow_leadership(self, replica: Replica, context: Context) {
+        replica.until_served().await;
         let mut leadership = replica.leadership();
         loop {
             let Ok(term) = leadership.wait_for(|it| it.here).await.map(|it| it.term) else {

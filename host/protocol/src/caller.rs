@@ -7,7 +7,6 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::ByteBuf;
 
-use crate::cluster_version::VERSION_TYPED_CALLERS;
 use crate::codec::{self, PostcardError};
 use crate::compat::principal as text;
 use crate::principal::{Claims, can_have_claims};
@@ -36,44 +35,27 @@ pub(crate) struct Fields {
 const TYPED: u8 = 0xff;
 
 impl Principal {
-    /// A caller in the form that all nodes of a cluster with this version can read. Only end users and webhooks have `claims`.
-    pub fn new(identity: &str, claims: Option<&Claims>, cluster_version: u32) -> Self {
-        Self::of(identity, claims, "", cluster_version)
+    /// A caller. Only end users and webhooks have `claims`.
+    pub fn new(identity: &str, claims: Option<&Claims>) -> Self {
+        Self::of(identity, claims, "")
     }
 
     /// The same caller, for a call in which a node has replaced the passwords at these places by hashes or verdicts.
     #[must_use]
-    pub fn with_passwords(&self, places: &str, cluster_version: u32) -> Self {
-        Self::of(
-            self.identity(),
-            self.claims().as_deref(),
-            places,
-            cluster_version,
-        )
+    pub fn with_passwords(&self, places: &str) -> Self {
+        Self::of(self.identity(), self.claims().as_deref(), places)
     }
 
-    fn of(identity: &str, claims: Option<&Claims>, passwords: &str, cluster_version: u32) -> Self {
+    fn of(identity: &str, claims: Option<&Claims>, passwords: &str) -> Self {
         let claims = claims.filter(|it| can_have_claims(identity) && **it != Claims::default());
-        Self(
-            if claims.is_none() && passwords.is_empty() && !identity.contains('\0') {
-                Form::Text(identity.to_owned())
-            } else if cluster_version >= VERSION_TYPED_CALLERS {
-                let (identity, claims, passwords) =
-                    (identity.into(), claims.cloned(), passwords.into());
-                Form::Typed(Box::new(Fields {
-                    identity,
-                    claims,
-                    passwords,
-                }))
-            } else {
-                let joined = text::join(identity, claims.map(text::join_claims).as_deref());
-                Form::Text(if passwords.is_empty() {
-                    joined
-                } else {
-                    text::with_passwords(&joined, passwords)
-                })
-            },
-        )
+        if claims.is_none() && passwords.is_empty() && !identity.contains('\0') {
+            return Self(Form::Text(identity.to_owned()));
+        }
+        Self(Form::Typed(Box::new(Fields {
+            identity: identity.into(),
+            claims: claims.cloned(),
+            passwords: passwords.into(),
+        })))
     }
 
     pub(crate) fn decode(bytes: Vec<u8>) -> Result<Self, PostcardError> {
@@ -139,7 +121,7 @@ impl Principal {
 /// A client that has no claims.
 impl From<&str> for Principal {
     fn from(identity: &str) -> Self {
-        Self::new(identity, None, 0)
+        Self::new(identity, None)
     }
 }
 
@@ -173,7 +155,7 @@ mod tests {
     use crate::logins::ID_DIGITS;
 
     #[test]
-    fn each_part_comes_back_as_it_was_in_both_forms() {
+    fn each_part_comes_back_as_it_was() {
         let login = Claims {
             json: "{}".into(),
             login: Some("a".repeat(ID_DIGITS)),
@@ -187,36 +169,39 @@ mod tests {
             ("jwt::shop:7", Some(&login)),
             ("webhook:stripe", Some(&token)),
         ] {
-            for (version, places) in [(15, ""), (15, "[1]"), (16, ""), (16, "[1]")] {
-                let made =
-                    Principal::new(identity, claims, version).with_passwords(places, version);
+            for places in ["", "[1]"] {
+                let made = Principal::new(identity, claims).with_passwords(places);
                 let read: Principal = codec::decode(&codec::encode(&made)).unwrap();
                 assert_eq!(
                     (read.identity(), read.claims().as_deref(), read.passwords()),
                     (identity, claims, places)
                 );
                 let is_plain = identity == "alice" && places.is_empty();
-                assert_eq!(read.is_typed(), version == 16 && !is_plain);
+                assert_eq!(read.is_typed(), !is_plain);
             }
         }
     }
 
     #[test]
-    fn before_version_16_it_is_the_released_text() {
+    fn the_text_of_a_log_before_version_16_is_read() {
         let id = "a".repeat(ID_DIGITS);
         let claims = Claims {
             json: "{}".into(),
             login: Some(id.clone()),
         };
-        let caller = Principal::new("jwt::shop:7", Some(&claims), 15).with_passwords("[0]", 15);
         let released = format!("\0passwords [0]\0jwt::shop:7\0login:{id}{{}}");
-        assert_eq!(codec::encode(&caller), codec::encode(&released));
+        let read: Principal = codec::decode(&codec::encode(&released)).unwrap();
+        assert_eq!(
+            (read.identity(), read.claims().as_deref(), read.passwords()),
+            ("jwt::shop:7", Some(&claims), "[0]")
+        );
+        assert_eq!(codec::encode(&read), codec::encode(&released));
     }
 
     #[test]
     fn only_end_users_and_webhooks_have_claims() {
         assert_eq!(
-            Principal::new("alice", Some(&Claims::new("{}")), 16).claims(),
+            Principal::new("alice", Some(&Claims::new("{}"))).claims(),
             None
         );
     }

@@ -42,6 +42,10 @@ impl std::fmt::Display for EngineIdentity {
 /// A new cluster starts with this version. After a rolling upgrade, a cluster moves to it once all members support it.
 pub const VERSION_LATEST: u32 = SUPPORTED[SUPPORTED.len() - 1].1;
 
+/// The oldest version that a node serves. It only replays the entries of older ones, and its leader then changes to this one at once.
+/// So outside of the machine, no code needs to know an older version.
+pub const VERSION_OLDEST_SERVED: u32 = 16;
+
 /// The supported versions, oldest first, each with the wasmtime that its identity names. The current one computes the same results
 /// and fuel, except for commands that overflow their stack before version 10.
 pub const SUPPORTED: &[(&str, u32)] = &[

@@ -156,7 +156,7 @@ mod tests {
     fn call(plugin: Option<&str>, arguments: &[&str]) -> Command {
         Command::Call {
             principal: Principal::from(&*"é".repeat(arguments.len()))
-                .with_passwords(plugin.filter(|it| *it == "bank").unwrap_or(""), 16),
+                .with_passwords(plugin.filter(|it| *it == "bank").unwrap_or("")),
             plugin: plugin.map(String::from),
             command: plugin.unwrap_or("set").to_uppercase(),
             arguments: arguments.iter().map(|it| ByteBuf::from(*it)).collect(),

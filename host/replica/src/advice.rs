@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use hostd_protocol::NodeId;
+use hostd_protocol::{NodeId, cluster_version::VERSION_OLDEST_SERVED};
 
 /// Bytes were read, and are not those that were written.
 pub const DAMAGE: &str = "Start this node again with --recover to copy the data from the other members. Without them, \
@@ -19,6 +19,24 @@ pub const UNCONFIRMED: &str = "The file's checksums are right, so this may be a 
 /// The file is damaged that says where a directory has served.
 pub(crate) const DAMAGED_RECORD: &str = "The file is damaged. If the other members work, move this node's directory away, and start it \
      with --recover. If this is the only node, remove the file";
+
+/// Why a node refuses a peer that runs this release.
+pub(crate) fn old_peer(software: &str) -> String {
+    format!(
+        "hostd {software} is too old to run beside hostd {own}. Stop all nodes, install {own} on each, and start them again. To \
+         upgrade without a stop, upgrade all nodes to 0.7 first",
+        own = env!("CARGO_PKG_VERSION")
+    )
+}
+
+/// Why a node does not serve its data, which have this cluster version.
+pub(crate) fn old_data(version: u32) -> String {
+    format!(
+        "this node has cluster version {version}, and serves once the cluster has changed to version {VERSION_OLDEST_SERVED}. That \
+         needs a majority of the voters, and a leader with hostd 0.8 or later: upgrade and start the other members. If they are \
+         lost permanently, see `hostd recover-cluster --help`"
+    )
+}
 
 /// The command line that examines the log of the node with this file.
 pub(crate) fn recover_entry(state_file: &Path, node: NodeId) -> String {

@@ -123,6 +123,10 @@ pub(crate) const SAME_NUMBER: &str = "is in use by another process";
 pub(crate) const REFUSED_THERE: &str = "it refuses this node: ";
 pub(crate) const REFUSED_HERE: &str = "this node refuses it: ";
 
+/// The content of a variant that only keeps its number. It can be neither sent nor read.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub enum Reserved {}
+
 /// The first frame of a stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Opening {
@@ -133,13 +137,12 @@ pub enum Opening {
     Append,
     /// Followed by `RequestFrame<PeerRequest>`.
     Forward,
-    /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s. Answered once.
+    /// Not used.
+    Reserved(Reserved),
+    /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s, and answered by [`SnapshotReport`]s. It continues where an earlier stream
+    /// broke.
     Snapshot,
-    /// A snapshot that continues where an earlier stream broke. Answered by [`SnapshotReport`]s. Each chunk is
-    /// a zstd frame. Sent from cluster version 13 on.
-    ResumableSnapshot,
-    /// Followed by the opening for entries or a snapshot. Sent to those for which
-    /// `Hello::can_testify` holds.
+    /// Followed by the opening for entries or a snapshot.
     Leader(LeaderLog),
 }
 
@@ -175,13 +178,13 @@ pub struct ResponseFrame<T> {
 pub enum ControlRequest {
     /// A heartbeat.
     Heartbeat(AppendRequest),
-    /// A vote.
-    Vote(VoteRequest),
-    /// Whether a vote would be given.
-    PreVote(VoteRequest),
+    /// Not used.
+    Reserved1(Reserved),
+    /// Not used.
+    Reserved2(Reserved),
     /// Leadership passes to another node.
     Transfer(TransferRequest),
-    /// In place of `Vote` and `PreVote`, to those for which `Hello::can_testify` holds.
+    /// Asks for a vote.
     Candidate {
         /// The request.
         request: VoteRequest,
@@ -206,7 +209,7 @@ pub enum ControlResponse {
 /// Requests between replicas, besides Raft's own messages.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum PeerRequest {
-    /// The leader: propose this command.
+    /// The leader: propose this command. Only hostd 0.7 sends it.
     Write {
         /// The command.
         command: Box<Command>,
@@ -255,29 +258,22 @@ pub enum PeerRequest {
     },
     /// A node that has the CA's key: give this new node its certificate, if its token is valid.
     Enroll(Box<EnrollRequest>),
-    /// The leader: what is the cluster's time? Sent from cluster version 9 on.
+    /// The leader: what is the cluster's time?
     Clock {
         /// The sender's wall clock.
         wall: TimeNs,
         /// The cluster's time, if the sender knows it.
         time: Option<TimeNs>,
     },
-    /// Any node: which of your certificates need an operator? Sent from cluster version 10 on.
+    /// Any node: which of your certificates need an operator?
     Certificates,
-    /// The leader: a question for the sender of the outbox. Sent from cluster version 12 on.
+    /// The leader: a question for the sender of the outbox.
     Outbox(OutboxQuestion),
-    /// The leader: as `Writes`, for a client that has not logged in. Sent from cluster version 13 on.
-    VisitorWrites {
-        /// The commands.
-        commands: Vec<Command>,
-        /// The client's address, by which it gets its share of the log.
-        visitor: IpAddr,
-        /// How long the sender waits.
-        within: Duration,
-    },
-    /// Any node: whose tokens do you accept? Sent from cluster version 13 on, by nodes that have issuers.
+    /// Not used.
+    Reserved1(Reserved),
+    /// Any node: whose tokens do you accept? Sent by nodes that have issuers.
     Issuers,
-    /// Any node: as `Rows`, for as long as `RowsRead` keeps coming. Sent from cluster version 13 on, like that one.
+    /// Any node: as `Rows`, for as long as `RowsRead` keeps coming.
     RowsWhilePolled {
         /// Log index of the checkpoint.
         checkpoint: u64,
@@ -291,24 +287,23 @@ pub enum PeerRequest {
         /// Log index of the checkpoint.
         checkpoint: u64,
     },
-    /// Any node: how far is your backup? Sent from cluster version 13 on.
+    /// Any node: how far is your backup?
     Backup,
-    /// Any node: what has this plugin logged? Sent from cluster version 13 on.
+    /// Any node: what has this plugin logged?
     PluginLogs(Box<LogsQuestion>),
-    /// Any node: what have the commands of plugins used? Sent from cluster version 13 on.
+    /// Any node: what have the commands of plugins used?
     Profile,
-    /// Any node: how far have you erased? Sent from cluster version 15 on.
+    /// Any node: how far have you erased?
     Erasure,
-    /// Any node: what do you know about my directory? Sent to those for which `Hello::can_testify` holds.
+    /// Any node: what do you know about my directory?
     Testify(Inquiry),
-    /// Any node: report your status with your warnings. Sent to those that support cluster version 16.
+    /// Any node: report your status with your warnings.
     Report,
-    /// The leader: as `VisitorWrites`, for any client, with what the commands have cost. Sent from cluster version 16 on, like the
-    /// next one.
+    /// The leader: as `Writes`, for a client, with what the commands have cost.
     ClientWrites {
         /// The commands.
         commands: Vec<Command>,
-        /// The client's address, if it has not logged in.
+        /// The client's address, if it has not logged in. It decides the client's share of the log.
         visitor: Option<IpAddr>,
         /// How long the sender waits.
         within: Duration,
@@ -519,13 +514,13 @@ impl Hello {
         Some(split.unwrap_or((cluster, 0)))
     }
 
-    /// Whether it runs hostd 0.7.0 or later. A request that a node does not know would break the stream.
-    pub(crate) fn can_testify(&self) -> bool {
+    /// Whether it runs a hostd before 0.7, which lacks the oldest cluster version that is served. Only probes talk to such a node.
+    pub(crate) fn is_too_old(&self) -> bool {
         let numbers = self
             .software
             .split('.')
             .map_while(|it| it.parse::<u32>().ok());
-        numbers.ge([0, 7])
+        numbers.lt([0, 7])
     }
 }
 
@@ -676,13 +671,13 @@ impl SnapshotHead {
 /// A piece of a snapshot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SnapshotPart {
-    /// One of the machine's chunks.
+    /// One of the machine's chunks, as a zstd frame.
     Chunk(#[serde(with = "serde_bytes")] Vec<u8>),
     /// All chunks were sent.
     End,
 }
 
-/// What the receiver of a resumable snapshot sends.
+/// What the receiver of a snapshot sends.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum SnapshotReport {
     /// It has these chunks already. The sender answers with a `bool`: whether it continues after them.
@@ -741,11 +736,13 @@ mod tests {
             leadership_transfer_from: Some(leader),
             ..raft::VoteRequest::new(Vote::new(4, 5), last)
         };
-        let bytes = [1, 4, 1, 5, 0, 1, 3, 9, 1];
-        pinned(&ControlRequest::Vote(vote.clone().into()), &bytes);
+        let candidate = ControlRequest::Candidate {
+            request: vote.clone().into(),
+            is_pre_vote: true,
+            history: TermHistory::default(),
+        };
+        pinned(&candidate, &[4, 4, 1, 5, 0, 1, 3, 9, 1, 1, 0, 0, 0]);
         assert_eq!(VoteRequest::from(vote.clone()).for_voter(leader), vote);
-        let pre_vote = raft::VoteRequest::new(Vote::new(4, 5), None).into();
-        pinned(&ControlRequest::PreVote(pre_vote), &[2, 4, 1, 5, 0, 0, 0]);
         let refused = raft::VoteResponse::new(leader, last, false).into();
         pinned(
             &ControlResponse::Vote(refused),
@@ -765,6 +762,14 @@ mod tests {
         );
         pinned(&AppendResponse::Conflict, &[2]);
         pinned(&AppendResponse::HigherVote(leader.into()), &[3, 3, 1, 2, 1]);
+    }
+
+    #[test]
+    fn reserved_variants_keep_the_numbers_of_the_later_ones() {
+        pinned(&Opening::Snapshot, &[4]);
+        pinned(&PeerRequest::Issuers, &[15]);
+        pinned(&PeerRequest::Report, &[23]);
+        assert!(decode::<Opening>(&[3, 0]).is_err());
     }
 
     #[test]

@@ -6,7 +6,6 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_protocol::cluster_version::VERSION_OUTBOX;
 
 use crate::{
     cluster::{Cluster, REQUEST_TIMEOUT},
@@ -43,10 +42,7 @@ impl OutboxLink {
 
     /// Asks the leader's sender.
     pub(crate) async fn ask_outbox(&self, question: OutboxQuestion) -> OutboxAnswer {
-        // Members of an older hostd do not know the question.
-        if self.cluster.is_leader()
-            || self.cluster.state().latest().cluster_version() < VERSION_OUTBOX
-        {
+        if self.cluster.is_leader() {
             return self.own_outbox_answer(question).await;
         }
         let request = PeerRequest::Outbox(question);

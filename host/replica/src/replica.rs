@@ -202,8 +202,8 @@ impl Replica {
         self.inner.apply_groups.subscribe(self.applied())
     }
 
-    /// Tells other members this node's issuers, and reports theirs until the replica stops. The reports begin at cluster
-    /// version 13, when a member has answered or this node leads. A silent member keeps its last answer.
+    /// Tells other members this node's issuers, and reports theirs until the replica stops. The reports begin when
+    /// a member has answered or this node leads. A silent member keeps its last answer.
     pub fn exchange_issuers(
         &self,
         own: Issuers,
@@ -223,6 +223,22 @@ impl Replica {
     /// identity.
     pub async fn bootstrapped(&self) -> String {
         self.inner.state.bootstrapped().await
+    }
+
+    /// Fails until this node has applied a [cluster version that it serves](hostd_protocol::cluster_version::VERSION_OLDEST_SERVED).
+    /// Until then, it logs no writes, and read barriers wait.
+    pub fn check_served(&self) -> Result<(), Failure> {
+        self.inner.state.check_served()
+    }
+
+    /// Waits until [`Replica::check_served`] succeeds.
+    pub async fn until_served(&self) {
+        self.inner.state.until_served().await;
+    }
+
+    /// What to tell the operator while this node has a cluster version that it does not serve.
+    pub fn old_version(&self) -> Option<String> {
+        self.inner.state.old_version()
     }
 
     /// Where queries find the newest state that was applied here.
@@ -542,7 +558,7 @@ impl Replica {
         self.inner.compiler.compiled_plugin(digest).await
     }
 
-    /// The counters of each member. They must run cluster version 13.
+    /// The counters of each member.
     pub async fn profiles(&self) -> Profiles {
         self.inner.surveys.profiles().await
     }
@@ -568,7 +584,7 @@ impl Replica {
         Box::pin(self.inner.outbox.ask_outbox(question))
     }
 
-    /// The lines that the members have, each once. They must run cluster version 13.
+    /// The lines that the members have, each once.
     pub async fn plugin_logs(&self, query: LogsQuery) -> Result<Logs, Failure> {
         self.inner.output.plugin_logs(query).await
     }

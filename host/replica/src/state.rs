@@ -11,10 +11,14 @@ use std::{
 };
 
 use hostd_machine::{QueryTime, ReplaySource, View, Views};
-use hostd_protocol::{ClockInfo, EngineIdentity, NodeId, TimeNs, entry::CheckpointDigest};
+use hostd_protocol::{
+    ClockInfo, EngineIdentity, Failure, FailureCode, NodeId, TimeNs,
+    cluster_version::VERSION_OLDEST_SERVED, entry::CheckpointDigest,
+};
 use tokio::sync::watch;
 
 use crate::{
+    advice,
     clock::ClusterClock,
     raft::apply::{ApplyHandle, Progress},
     types::StoredMembership,
@@ -28,6 +32,8 @@ pub(crate) struct State {
     clock: Arc<ClusterClock>,
     replay_source: ReplaySource,
     is_stopping: AtomicBool,
+    /// Caches [`Self::is_served`], which never becomes false again.
+    is_served: AtomicBool,
 }
 
 impl State {
@@ -45,6 +51,7 @@ impl State {
             clock: Arc::clone(clock),
             replay_source,
             is_stopping: AtomicBool::new(false),
+            is_served: AtomicBool::new(false),
         })
     }
 
@@ -65,6 +72,40 @@ impl State {
             // Apply has stopped. The caller learns of the fault elsewhere.
             _ => std::future::pending().await,
         }
+    }
+
+    /// Whether this node has applied a cluster version that it serves. Until then, it only replays its log and takes part in Raft.
+    #[hostd_planted::site("old-release")]
+    pub(crate) fn is_served(&self) -> bool {
+        if self.is_served.load(Ordering::Acquire) {
+            return true;
+        }
+        let is_served = self.latest().cluster_version() >= VERSION_OLDEST_SERVED;
+        self.is_served.fetch_or(is_served, Ordering::AcqRel) || is_served
+    }
+
+    /// Waits until [`Self::is_served`] holds.
+    pub(crate) async fn until_served(&self) {
+        if self.applied().wait_for(|_| self.is_served()).await.is_err() {
+            // Apply has stopped. The caller learns of the fault elsewhere.
+            std::future::pending::<()>().await;
+        }
+    }
+
+    /// What to tell the operator while this node has a cluster version that it does not serve.
+    pub(crate) fn old_version(&self) -> Option<String> {
+        let version = self.latest().runs()?.rules;
+        (!self.is_served()).then(|| advice::old_data(version))
+    }
+
+    /// Fails unless [`Self::is_served`] holds. Clients try again after this error.
+    pub(crate) fn check_served(&self) -> Result<(), Failure> {
+        if self.is_served() {
+            return Ok(());
+        }
+        let unknown = || "this node does not know its cluster yet; try again in a moment".into();
+        let message = self.old_version().unwrap_or_else(unknown);
+        Err(Failure::new(FailureCode::NoLeader, message))
     }
 
     /// Where queries find the newest state that was applied here.

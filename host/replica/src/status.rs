@@ -8,7 +8,6 @@ use std::{
     time::Duration,
 };
 
-use hostd_protocol::cluster_version::VERSION_TAGGED_STATUS;
 use hostd_protocol::{
     Health, MemberStatus, NodeStatus, PluginStatus, RaftInfo, Role, Warning, WarningKind, hex,
 };
@@ -17,7 +16,6 @@ use openraft::{ServerState, async_runtime::WatchReceiver};
 use crate::{
     advice,
     cluster::{Cluster, REQUEST_TIMEOUT},
-    compat,
     files::JOURNAL_FILE,
     measure::Measures,
     messages::{PeerRequest, PeerResponse},
@@ -170,11 +168,7 @@ impl Status {
 
     /// The same with their warnings.
     pub(crate) async fn reports(&self) -> Vec<MemberStatus> {
-        if self.state.latest().cluster_version() >= VERSION_TAGGED_STATUS {
-            return self.ask_all(PeerRequest::Report, self.own_report()).await;
-        }
-        let all = self.ask_all(PeerRequest::Status, self.own_report()).await;
-        compat::with_warnings(&self.cluster, all).await
+        self.ask_all(PeerRequest::Report, self.own_report()).await
     }
 
     async fn ask_all(&self, request: PeerRequest, own: MemberStatus) -> Vec<MemberStatus> {

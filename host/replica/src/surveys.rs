@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use hostd_protocol::cluster_version::VERSION_PROVIDERS;
 use hostd_protocol::{
     EnrollRequest, Enrolled, Failure, FailureCode, NodeId,
     profile::{NodeProfile, Profiles},
@@ -135,13 +134,10 @@ impl Surveys {
     ) {
         let (mut others, mut pause) = (BTreeMap::new(), FIRST_PAUSE);
         loop {
-            // Members of an older hostd do not know the question.
-            if self.cluster.state().latest().cluster_version() >= VERSION_PROVIDERS {
-                self.ask_issuers(&mut others).await;
-                if !others.is_empty() || self.cluster.is_leader() {
-                    report(&others);
-                    pause = PAUSE;
-                }
+            self.ask_issuers(&mut others).await;
+            if !others.is_empty() || self.cluster.is_leader() {
+                report(&others);
+                pause = PAUSE;
             }
             sleep(pause).await;
         }

@@ -395,23 +395,6 @@ fn a_snapshot_is_compressed_unless_its_client_cannot_read_that() {
     });
 }
 
-#[test]
-fn snapshots_of_cluster_version_12_are_not_compressed() {
-    crate::support::story_with(&["ticket"], 0, |cluster| {
-        let mut launch = cluster.launch(1)?;
-        launch.flags = vec!["--rules-max".into(), "12".into()];
-        cluster.start(launch)?;
-        Resp::to(cluster, 1)?.ask(&["RAFT", "SNAPSHOT", "NOW"])?;
-        let kept = cluster.hostctl().json(&["snapshot", "list"])?;
-        ensure!(format_of(kept[0]["file"].as_str().context("no file")?)? == 1);
-        cluster.hostctl().ok(["verify"])?;
-        let file = cluster.directory().join("backup.snapshot");
-        save(cluster, &file)?;
-        ensure!(format_of(&file)? == 1);
-        Ok(())
-    });
-}
-
 async fn read_all(node: &Snapshots, id: &str, step: u64) -> Result<Vec<u8>> {
     let mut all = Vec::new();
     loop {

@@ -8,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Clocks, Cluster, WAIT_TIMEOUT, wait_for, workspace_root};
 use hostd_machine::Engine;
+use hostd_protocol::cluster_version::VERSION_OLDEST_SERVED;
 
 use crate::support::http::{ask, get};
 use crate::support::{Resp, story_with};
@@ -92,32 +93,64 @@ fn start(cluster: &mut Cluster, port: u16) -> Result<()> {
 }
 
 fn start_on(cluster: &mut Cluster, port: u16, date_ms: i64) -> Result<()> {
-    let clocks = fake_clocks(cluster);
     for id in 1..=3 {
-        let mut launch = cluster.launch(id)?;
-        launch.listen = ([127, 0, 0, 1], port + id as u16).into();
-        let secrets = cluster.directory().join("webhook-secrets");
-        if secrets.exists() {
-            launch
-                .flags
-                .push(format!("--webhook-secrets={}", secrets.display()));
-        }
-        let secret = cluster.directory().join("secret");
-        if secret.exists() {
-            let peers = [1, 2, 3].map(|id| format!("127.0.0.1:{}", port + id));
-            launch.flags.extend([
-                format!("--peers={}", peers.join(",")),
-                format!("--cluster-secret=@{}", secret.display()),
-                format!("--site-listen={}", port + 10 + id as u16),
-            ]);
-        }
-        if let Some(clocks) = &clocks {
-            launch.through = on_date(clocks, id, date_ms)?;
-        }
-        cluster.spawn(launch)?;
+        spawn(cluster, id, port, date_ms)?;
     }
     cluster.wait_voters(3)?;
     Ok(())
+}
+
+fn spawn(cluster: &mut Cluster, id: u64, port: u16, date_ms: i64) -> Result<()> {
+    let mut launch = cluster.launch(id)?;
+    launch.listen = ([127, 0, 0, 1], port + id as u16).into();
+    let secrets = cluster.directory().join("webhook-secrets");
+    if secrets.exists() {
+        launch
+            .flags
+            .push(format!("--webhook-secrets={}", secrets.display()));
+    }
+    let secret = cluster.directory().join("secret");
+    if secret.exists() {
+        let peers = [1, 2, 3].map(|id| format!("127.0.0.1:{}", port + id));
+        launch.flags.extend([
+            format!("--peers={}", peers.join(",")),
+            format!("--cluster-secret=@{}", secret.display()),
+            format!("--site-listen={}", port + 10 + id as u16),
+        ]);
+    }
+    if let Some(clocks) = fake_clocks(cluster) {
+        launch.through = on_date(&clocks, id, date_ms)?;
+    }
+    cluster.spawn(launch).map(drop)
+}
+
+/// Starts the nodes of af22b3f one by one. The first serves nothing alone, and two serve without the third.
+fn start_one_by_one(cluster: &mut Cluster, port: u16) -> Result<()> {
+    spawn(cluster, 1, port, IN_2090)?;
+    let advice = "has cluster version 8, and serves once";
+    let address = cluster.address(1)?;
+    wait_for("the node says what it waits for", WAIT_TIMEOUT, || {
+        get(&address, "/readyz").is_ok_and(|it| it.status == 503 && it.text().contains(advice))
+    })?;
+    let refused = Resp::to(cluster, 1)?.ask(&["GET", "key:1"])?;
+    ensure!(refused.contains(advice), "{refused}");
+    ensure!(cluster.node(1)?.log_since_start().contains(advice));
+    let file = cluster.directory().join("alone.hostd");
+    let hostctl = cluster.hostctl();
+    hostctl.ok(["snapshot", "save", &file.display().to_string()])?;
+
+    spawn(cluster, 2, port, IN_2090)?;
+    cluster.node(1)?.wait_ready(WAIT_TIMEOUT)?;
+    let status = cluster.hostctl().json(&["status"])?;
+    ensure!(
+        status[0]["engine"]["rules"] == VERSION_OLDEST_SERVED,
+        "{status}"
+    );
+    ensure!(cluster.hostctl().call(&["get", "key:400"])? == "value-400");
+
+    spawn(cluster, 3, port, IN_2090)?;
+    cluster.wait_voters(3)?;
+    wait_for_newest_version(cluster)
 }
 
 /// Starts a node from the unpacked backup. Call it before [`start`]: one node then compiles the plugins for all four.
@@ -145,14 +178,12 @@ fn check_backup(cluster: &Cluster) -> Result<()> {
     )
 }
 
-/// Installs today's kv, which may have to wait until the cluster version has changed by itself.
+/// Installs today's kv.
 fn upgrade_kv(cluster: &Cluster) -> Result<()> {
+    wait_for_newest_version(cluster)?;
     let kv = cluster.artifacts.plugin("kv")?.display().to_string();
     let hostctl = cluster.hostctl().timeout("2m");
-    wait_for("kv is upgraded", WAIT_TIMEOUT, || {
-        hostctl.ok(["plugin", "upgrade", &kv]).is_ok()
-    })?;
-    Ok(())
+    hostctl.ok(["plugin", "upgrade", &kv]).map(drop)
 }
 
 #[test]
@@ -160,7 +191,7 @@ fn data_and_idempotency_keys_of_af22b3f_are_still_valid() {
     story_with(&[], 0, |cluster| {
         unpack(cluster, "af22b3f")?;
         check_backup(cluster)?;
-        start(cluster, 28_000)?;
+        start_one_by_one(cluster, 28_000)?;
         let hostctl = cluster.hostctl();
         for key in [1, 200, 400] {
             let value = hostctl.call(&["get", &format!("key:{key}")])?;
@@ -193,6 +224,21 @@ fn data_and_idempotency_keys_of_af22b3f_are_still_valid() {
         }
         cluster.compare_digests()?;
         Ok(())
+    });
+}
+
+#[test]
+fn one_node_of_af22b3f_is_recovered_into_a_new_cluster() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "af22b3f")?;
+        let launch = cluster.launch(1)?;
+        let mut recover = Command::new(&cluster.artifacts.hostd);
+        recover.args(["recover-cluster", "--yes", "--node-id=1", "--data"]);
+        let output = recover.arg(cluster.data()).output()?;
+        ensure!(output.status.success(), "{output:?}");
+        cluster.start(launch)?;
+        wait_for_newest_version(cluster)?;
+        line_is(&mut Resp::to(cluster, 1)?, "GET key:400", r#""value-400""#)
     });
 }
 
@@ -767,6 +813,46 @@ fn data_backup_and_archive_of_4903b62_are_whole() {
         check_logins_of_4903b62(cluster)?;
         let page = get("127.0.0.1:28061", "/")?.text();
         ensure!(page.contains("<title>blog</title>"), "{page}");
+        cluster.compare_digests()?;
+        Ok(())
+    });
+}
+
+/// `ledger` is a strict plugin in TypeScript with a declared query. Its second deploy ran a step that multiplies the balances
+/// by 100.
+fn check_values_of_2604518e(cluster: &Cluster, is_backup: bool) -> Result<()> {
+    wait_for_newest_version(cluster)?;
+    let hostctl = cluster.hostctl().timeout("2m");
+    for (call, expected) in [
+        ("worth ada", ["1500", "1200"]),
+        ("ticket", ["4", "2"]),
+        ("log.read orders 0", ["one\ntwo\nthree", "one\ntwo"]),
+        ("secrets.fetch /app/db", ["password 2", "password 1"]),
+    ] {
+        let reply = hostctl.call(&call.split(' ').collect::<Vec<_>>())?;
+        let expected = expected[usize::from(is_backup)];
+        ensure!(reply == expected, "{call} answers {reply:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn data_backup_and_archive_of_2604518e_are_whole() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "2604518e")?;
+        check_values_of_2604518e(&restore(cluster)?, true)?;
+        check_values_of_2604518e(&restore_archive(cluster, &[])?, false)?;
+        // On the day of its last write, because idempotency keys expire.
+        start_on(cluster, 28_070, 1_799_461_000_000)?;
+        check_values_of_2604518e(cluster, false)?;
+        let hostctl = cluster.hostctl().timeout("2m");
+        if fake_clocks(cluster).is_some() {
+            assert_eq!(hostctl.call(&["--key", "once-1", "ticket"])?, "2");
+        }
+        hostctl.ok(["rollback", "--yes"])?;
+        wait_for("the step is taken back", WAIT_TIMEOUT, || {
+            hostctl.call(&["worth", "ada"]).is_ok_and(|it| it == "15")
+        })?;
         cluster.compare_digests()?;
         Ok(())
     });

@@ -65,20 +65,16 @@ fn each_call_is_counted_once() {
 }
 
 #[test]
-fn an_older_cluster_has_a_perf_map_and_no_profile() {
+fn a_node_writes_a_perf_map() {
     story_with(&["ticket"], 0, |cluster| {
         let mut launch = cluster.launch(1)?;
-        launch.flags = vec!["--perf-map".into(), "--rules-max=12".into()];
+        launch.flags = vec!["--perf-map".into()];
         cluster.start(launch)?;
         let pid = cluster.node(1)?.process_id().context("no process")?;
         let path = format!("/tmp/perf-{pid}.map");
         let map = std::fs::read_to_string(&path)?;
         std::fs::remove_file(path)?;
         ensure!(map.contains("wasm[0]::function["), "{map}");
-
-        let asked = cluster.hostctl().run(["plugin", "profile"])?;
-        let error = asked.refused(2, "unsupported")?;
-        ensure!(error.contains("does not profile plugins"), "{error}");
         Ok(())
     });
 }

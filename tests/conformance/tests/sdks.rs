@@ -409,9 +409,8 @@ fn endless_loops_traps_and_early_clocks_are_shown_with_their_lines() -> Result<(
     Ok(())
 }
 
-/// Cluster version 14 has a native stack of 512 KiB, and the size of the engine's native frames changes with its patches.
 #[test]
-fn typescript_throws_before_the_stack_of_either_cluster_version_ends() -> Result<()> {
+fn typescript_throws_before_the_stack_ends() -> Result<()> {
     if !has(&[Tool::NODE]) {
         return Ok(());
     }
@@ -419,25 +418,13 @@ fn typescript_throws_before_the_stack_of_either_cluster_version_ends() -> Result
     let component = build_fixture(TYPESCRIPT, "stress", place.path())?;
     let mut cluster = Cluster::empty(&[])?;
     share_compiled_with_hostctl(&cluster.data())?;
-    let mut launch = cluster.launch(1)?;
-    let newest = launch.clone();
-    launch.flags = vec!["--rules-max=14".into()];
+    let launch = cluster.launch(1)?;
     cluster.start(launch)?;
     let hostctl = cluster.hostctl().timeout("2m");
     hostctl.ok(["plugin", "install", &component])?;
-    let levels = || -> Result<Vec<u32>> {
-        let reply = hostctl.call(&["descend"])?;
-        let numbers = reply.split_whitespace().map(str::parse);
-        numbers.collect::<Result<_, _>>().context(reply.clone())
-    };
-    let shallow = levels()?;
-    ensure!(shallow[0] >= 600 && shallow[1] >= 250, "{shallow:?}");
-
-    cluster.node(1)?.stop(WAIT_TIMEOUT)?;
-    cluster.start(newest)?;
-    wait_for("a deeper stack", WAIT_TIMEOUT, || {
-        levels().is_ok_and(|levels| levels.iter().all(|it| *it >= 2000))
-    })?;
+    let reply = hostctl.call(&["descend"])?;
+    let is_deep = |levels: &str| levels.parse().is_ok_and(|it: u32| it >= 2000);
+    ensure!(reply.split_whitespace().all(is_deep), "{reply}");
     let abandoned = hostctl.run(["call", "abandon"])?.stderr;
     let overflow = "RangeError: Maximum call stack size exceeded";
     ensure!(abandoned.contains(overflow), "{abandoned}");

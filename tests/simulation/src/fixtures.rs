@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, anyhow};
 use hostd::{JwtSettings, PluginFile};
 use hostd_client::Credentials;
 use hostd_machine::Engine;
+use hostd_protocol::cluster_version::VERSION_LATEST;
 
 use crate::entropy;
 use crate::faults::Fault as _;
@@ -43,8 +44,8 @@ pub(crate) struct Fixtures {
     pub(crate) engine: Arc<Engine>,
     /// In runs that compare with it, the engine of nodes with an even number: each call has a new instance.
     pub(crate) without_reuse: Option<Arc<Engine>>,
-    /// The engines of the two previous versions of hostd.
-    pub(crate) older: [Arc<Engine>; 2],
+    /// The engine of the previous version of hostd.
+    pub(crate) older: Arc<Engine>,
     /// The plugins with which the cluster begins.
     pub(crate) plugins: Vec<PluginFile>,
     /// Versions of the plugin that is upgraded, one for each layout.
@@ -130,14 +131,8 @@ impl Fixtures {
         let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
-        let older = match engine.honours() {
-            [.., first, second, _] => {
-                [first, second].map(|it| engine.up_to_cluster_version(it.rules))
-            }
-            _ => return Err(anyhow!("there are no older rules to upgrade from")),
-        };
         Ok(Self {
-            older: older.map(Arc::new),
+            older: Arc::new(engine.up_to_cluster_version(VERSION_LATEST - 1)),
             engine,
             plugins,
             tallies,

@@ -72,8 +72,6 @@ pub(crate) struct SimNode {
     pub(crate) older: bool,
     /// The digest of a component at which its compiler crashes.
     pub(crate) compiler_fails_at: Option<[u8; 32]>,
-    /// Which of [`Fixtures::older`] that is. All nodes of a run have the same.
-    older_release: usize,
     /// Whether it is started with `--policy`.
     pub(crate) guarded: bool,
     /// Its `--backup-to`.
@@ -188,7 +186,6 @@ impl SimNode {
             checkpoint,
             election_timeout: hostd_replica::Timing::ELECTION_TIMEOUT,
             verifies: Chance::new(seed, &format!("verification {id}")).percent(60),
-            older_release: Chance::new(seed, "older release").percent(50).into(),
             unit_bytes: unit_bytes(seed, id),
             watch_bytes: watch_bytes(seed),
             running: None,
@@ -271,7 +268,7 @@ impl SimNode {
             peers: self.peers.clone(),
             recover: self.recover,
             compiler_fails_at: self.compiler_fails_at,
-            older: self.older.then_some(self.older_release),
+            older: self.older,
             checkpoint: self.checkpoint,
             election_timeout: self.election_timeout,
             watch_bytes: self.watch_bytes,
@@ -441,7 +438,7 @@ struct Begin {
     peers: Option<hostd::Peers>,
     recover: bool,
     compiler_fails_at: Option<[u8; 32]>,
-    older: Option<usize>,
+    older: bool,
     checkpoint: CheckpointPolicy,
     election_timeout: Duration,
     watch_bytes: usize,
@@ -465,8 +462,8 @@ impl Begin {
             .open_database(STATE_FILE, &self.process)
             .map_err(|error| text(&error))?;
         let state = WriteBuffer::new(state, self.buffer_bytes);
-        let engine = if let Some(release) = self.older {
-            &self.fixtures.older[release]
+        let engine = if self.older {
+            &self.fixtures.older
         } else if let Some(engine) = &self.fixtures.without_reuse
             && self.id.is_multiple_of(2)
         {

@@ -39,6 +39,8 @@ pub(crate) struct Plan {
     pub(crate) has_peers: bool,
     /// A founder that is the only node at first. The others join it one by one.
     pub(crate) alone: Option<Alone>,
+    /// The nodes begin with a release that has no newer cluster version than this.
+    pub(crate) old_version: Option<u32>,
     /// When checkpoints are made.
     pub(crate) checkpoint: CheckpointPolicy,
     /// The longest time of a sync without a fault.
@@ -107,6 +109,7 @@ impl Plan {
             one_by_one: one_by_one || alone.is_some(),
             has_peers: false,
             alone,
+            old_version: None,
             checkpoint: alone
                 .and_then(|alone| alone.checkpoint)
                 .unwrap_or(checkpoint),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd::Formation;
-use hostd_protocol::cluster_version::VERSION_DATES;
 use hostd_replica::CheckpointPolicy;
 
 use crate::backup::Uploads;
@@ -95,7 +94,7 @@ pub(crate) struct World {
     /// Nodes whose removal has an unknown outcome.
     pub(crate) leaving: BTreeSet<u64>,
     /// The newest rules that were seen in force.
-    rules: u64,
+    pub(crate) rules: u64,
     /// Whether all faults have ended, so that nothing may fail.
     pub(crate) calm: bool,
     /// If set, the last words of each node with a fault are collected here, and the script decides when it starts again.
@@ -151,11 +150,14 @@ impl World {
     /// Makes a world and starts its nodes.
     pub(crate) fn new(
         plan: &Plan,
-        fixtures: Fixtures,
+        mut fixtures: Fixtures,
         trace: Trace,
         counters: Counters,
     ) -> std::io::Result<Self> {
         let seed = plan.seed;
+        if let Some(version) = plan.old_version {
+            fixtures.older = Arc::new(fixtures.engine.up_to_cluster_version(version));
+        }
         let net = Net::new(seed, counters.clone());
         let mailbox = Mailbox::default();
         let dialing = Dialing {
@@ -211,7 +213,7 @@ impl World {
         for id in 1..=plan.nodes {
             world.add_node(id, plan.formation(id));
             if let Some(node) = world.nodes.get_mut(&id) {
-                node.older = operations::begins_old(plan);
+                node.older = plan.old_version.is_some() || operations::begins_old(plan);
                 node.peers = plan.has_peers.then(|| hostd::Peers::new(plan.addresses()));
             }
             if id == 1 || plan.alone.is_none() {
@@ -583,10 +585,7 @@ impl World {
                     self.counters.add("rules raised", 1);
                 }
                 self.rules = observation.number("rules");
-                if self.rules >= u64::from(VERSION_DATES) {
-                    // Under older rules, the leader cannot be asked for the time.
-                    self.clock_shared_ms = self.now_ms() + CLOCK_SHARING_MS;
-                }
+                self.clock_shared_ms = self.now_ms() + CLOCK_SHARING_MS;
             }
             if observation.what == "clock begins" {
                 let off = |node: &SimNode| node.clock.off_ns() > CLOCK_RIGHT_NS;

@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use cluster_tests::{Artifacts, Cluster, target_directory, workspace_root};
 
+use super::clients;
 use super::libraries::Libraries;
-use super::release::Release;
+use super::release::{Release, TEMPLATE_LANGUAGES};
 use super::tree::{Tree, empty_directory, shell};
 use crate::run;
 
@@ -34,10 +35,7 @@ pub(super) fn check(release: &Release, today: &Artifacts, libraries: &Libraries)
     }
     let tree = mixed_tree(release)?;
     plugins(release, today, &tree)?;
-    if release.has(BOX_OFFICE) {
-        clients(release, today, &tree)?;
-    }
-    Ok(())
+    clients(release, today, &tree)
 }
 
 /// A copy of today's tree, with the release's examples in place of its own.
@@ -46,11 +44,7 @@ fn mixed_tree(release: &Release) -> Result<Tree> {
     empty_directory(&tree.root)?;
     let copy = r#"git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -xC "$1""#;
     run::run(&mut shell(workspace_root(), copy, &[&tree.root]))?;
-    for path in CRATES
-        .iter()
-        .chain(&OTHER_PLUGINS)
-        .filter(|path| release.has(path))
-    {
+    for path in CRATES.iter().chain(&OTHER_PLUGINS) {
         empty_directory(&tree.root.join(path))?;
         release.extract(path, &tree.root)?;
     }
@@ -60,7 +54,7 @@ fn mixed_tree(release: &Release) -> Result<Tree> {
 /// The paths of the release's directories in these.
 fn directories_in(release: &Release, parents: &[&str]) -> Result<Vec<String>> {
     let mut paths = Vec::new();
-    for parent in parents.iter().filter(|path| release.has(path)) {
+    for parent in parents {
         for entry in fs::read_dir(release.tree.root.join(parent))? {
             paths.push(format!("{parent}/{}", entry?.file_name().display()));
         }
@@ -87,7 +81,7 @@ fn plugins(release: &Release, today: &Artifacts, tree: &Tree) -> Result<()> {
         hostctl.env("CARGO_TARGET_DIR", target_directory());
         run::run(hostctl.args(["plugin", command]).arg(plugin))
     };
-    for language in release.template_languages() {
+    for language in TEMPLATE_LANGUAGES {
         let plugin = release.new_plugin(language, &tree.root)?;
         hostctl("sdk", &plugin)?;
         hostctl("test", &plugin)?;
@@ -112,7 +106,7 @@ fn clients(release: &Release, today: &Artifacts, tree: &Tree) -> Result<()> {
         hostctl.args(["plugin", "client", "--lang", language, "--out"]);
         run::run(hostctl.arg(out).arg(&shop))
     };
-    for client in release.clients() {
+    for client in clients::ALL {
         client.install(tree)?;
         let project = client.project(tree);
         // Users commit generated code, and update the library without generating it again.

@@ -1,7 +1,6 @@
 //! `cargo xtask compat`: checks this tree against a released commit, which it builds from git.
 
 mod api;
-mod archive;
 mod clients;
 mod examples;
 mod libraries;
@@ -32,9 +31,6 @@ pub(crate) struct Options {
     /// Run only these checks
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     only: Vec<Check>,
-    /// Instead of checks, make the tests' archive of its data, with nodes on the three ports after this one
-    #[arg(long, value_name = "PORT", conflicts_with = "only", value_parser = clap::value_parser!(u16).range(..65_533))]
-    archive: Option<u16>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -52,9 +48,6 @@ enum Check {
 /// Runs the checks, also after one has failed.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let release = Release::check_out(&options.commit)?;
-    if let Some(port) = options.archive {
-        return archive::make(&release, port);
-    }
     let libraries = Libraries::build(&mut Build::Incremental.cargo("build", &build::PROGRAMS))?;
     let today = Artifacts::in_directory(&build::quick_directory())?;
     let upgrade = |signal| {

@@ -7,7 +7,6 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 use cluster_tests::{target_directory, workspace_root};
 
-use super::clients::{self, Client};
 use super::libraries::Libraries;
 use super::tree::{Tree, empty_directory, shell};
 use crate::{build, run};
@@ -38,17 +37,6 @@ impl Release {
         Ok(release)
     }
 
-    /// Whether it is older than another commit.
-    pub(super) fn precedes(&self, other: &str) -> bool {
-        git(&[
-            "merge-base",
-            "--is-ancestor",
-            &self.commit,
-            &format!("{other}^"),
-        ])
-        .is_some()
-    }
-
     pub(super) fn has(&self, path: &str) -> bool {
         self.tree.root.join(path).exists()
     }
@@ -73,10 +61,10 @@ impl Release {
         Ok(())
     }
 
-    /// Builds the programs. A release that has `xtask/features` shares the dependencies of the tests.
+    /// Builds the programs, with the features that the tests give their dependencies.
     pub(super) fn build(&self) -> Result<Libraries> {
         let mut cargo = self.tree.cargo(&["build", "--workspace"]);
-        cargo.args(self.has("xtask/features").then_some(build::FEATURES));
+        cargo.arg(build::FEATURES);
         Libraries::build(cargo.args(build::PROGRAMS))
     }
 
@@ -88,17 +76,12 @@ impl Release {
 
     /// The component of the plugin in a directory of the tree.
     pub(super) fn plugin(&self, path: &str) -> Result<PathBuf> {
-        self.plugin_built_by(&self.program("hostctl")?, path)
-    }
-
-    /// Like [`Self::plugin`], with this build of the release's hostctl.
-    pub(super) fn plugin_built_by(&self, hostctl: &Path, path: &str) -> Result<PathBuf> {
         let name = path.rsplit('/').next().unwrap_or(path);
         let file = self.directory.join(format!("plugins/{name}.wasm"));
         if file.exists() {
             return Ok(file);
         }
-        let mut hostctl = Command::new(hostctl);
+        let mut hostctl = Command::new(self.program("hostctl")?);
         // A copy, because cargo gives a module the same file name in every tree.
         self.once("guest", || {
             let script = r#"if [ -d guest ]; then cp -a guest "$1"; fi"#;
@@ -110,17 +93,8 @@ impl Release {
         })?;
         hostctl.args(["plugin", "build", path, "--out"]).arg(&file);
         hostctl.env("CARGO_TARGET_DIR", self.tree.target());
-        // The releases up to 0.6.0 refuse a later Go.
-        hostctl.env("GOTOOLCHAIN", "go1.26.0");
         run::run(hostctl.current_dir(&self.tree.root))?;
         Ok(file)
-    }
-
-    /// The languages in which its hostctl makes new plugins.
-    pub(super) fn template_languages(&self) -> Vec<&'static str> {
-        let mut languages = vec!["rust", "go", "typescript"];
-        languages.retain(|name| *name == "rust" || self.has(&format!("hostctl/templates/{name}")));
-        languages
     }
 
     /// Makes the plugin `visits-LANGUAGE` of its template, in `parent`.
@@ -129,13 +103,7 @@ impl Release {
         empty_directory(&directory)?;
         let mut hostctl = Command::new(self.program("hostctl")?);
         hostctl.args(["plugin", "new"]).arg(&directory);
-        if language != "rust" {
-            hostctl.args(["--lang", language]);
-        }
-        if !self.has("hostctl/templates/sdk-README.md") {
-            // This hostctl does not contain the SDK.
-            hostctl.arg("--sdk").arg(&self.tree.root);
-        }
+        hostctl.args(["--lang", language]);
         run::run(&mut hostctl)?;
         Ok(directory)
     }
@@ -147,13 +115,6 @@ impl Release {
             self.new_plugin(language, &self.tree.root).map(drop)
         })?;
         self.plugin(&name)
-    }
-
-    /// Its clients in other languages than Rust.
-    pub(super) fn clients(&self) -> impl Iterator<Item = &'static Client> {
-        clients::ALL
-            .iter()
-            .filter(|client| self.has(&client.path()))
     }
 }
 
@@ -168,8 +129,11 @@ fn resolve(name: &str) -> Option<String> {
     ])
 }
 
-/// The newest release: hostd 0.6.0.
-pub(super) const NEWEST: &str = "4903b62";
+/// The newest release: hostd 0.7.0.
+pub(super) const NEWEST: &str = "2604518e";
+
+/// The languages in which hostctl makes new plugins.
+pub(super) const TEMPLATE_LANGUAGES: [&str; 3] = ["rust", "go", "typescript"];
 
 /// What git prints, if it succeeds.
 fn git(arguments: &[&str]) -> Option<String> {

@@ -5,9 +5,10 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Adapter, Artifacts, Cluster, Hostctl, Signal, WAIT_TIMEOUT, wait_for};
 
+use super::clients;
 use super::libraries::list;
 use super::load::{Caller, Load, Round};
-use super::release::{NEWEST, Release};
+use super::release::{Release, TEMPLATE_LANGUAGES};
 use super::rows;
 use super::tree::empty_directory;
 
@@ -46,10 +47,7 @@ fn upgrade(
     today: &Artifacts,
     signal: Signal,
 ) -> Result<()> {
-    let migrated = release
-        .has(MIGRATED)
-        .then(|| release.plugin(MIGRATED))
-        .transpose()?;
+    let migrated = release.plugin(MIGRATED)?;
     let round = start_nodes(cluster, release)?;
     rows::write(cluster)?;
     let mut load = start_clients(cluster, release, today, &round)?;
@@ -61,18 +59,14 @@ fn upgrade(
     copy_state(cluster, 4, today)?;
     save_snapshot(cluster, 3, today, &old)?;
     restart(cluster, &mut load, 1, signal, today)?;
-    if !release.precedes(NEWEST) {
-        // Until the cluster version rises, a node can go back.
-        restart(cluster, &mut load, 1, signal, &old)?;
-    }
+    // Until the cluster version rises, a node can go back.
+    restart(cluster, &mut load, 1, signal, &old)?;
     restart(cluster, &mut load, 1, signal, today)?;
     // Old nodes follow a new leader.
     lead(cluster, 1)?;
     copy_state(cluster, 5, &old)?;
     save_snapshot(cluster, 1, today, &old)?;
-    if let Some(migrated) = &migrated {
-        upgrade_plugin(cluster, migrated, &["--allow-breaking"])?;
-    }
+    upgrade_plugin(cluster, &migrated, &["--allow-breaking"])?;
     restart(cluster, &mut load, 2, signal, today)?;
     let mixed = versions(cluster)?;
     ensure!(
@@ -108,13 +102,11 @@ fn upgrade(
         tickets == rounds,
         "{rounds} calls have taken {tickets} tickets"
     );
-    if migrated.is_some() {
-        let orders = hostctl.call(&["orders.check-indexes"])?;
-        ensure!(
-            orders == format!("2.0.0\n{rounds}"),
-            "after {rounds} orders, version and rows are {orders:?}"
-        );
-    }
+    let orders = hostctl.call(&["orders.check-indexes"])?;
+    ensure!(
+        orders == format!("2.0.0\n{rounds}"),
+        "after {rounds} orders, version and rows are {orders:?}"
+    );
     hostctl.ok(["verify"])?;
     let writes = rounds as usize * (round.counting.len() + round.others.len());
     eprintln!("cluster version {old_version} to {newest}: {writes} writes, and none has failed");
@@ -126,19 +118,17 @@ fn start_nodes(cluster: &mut Cluster, release: &Release) -> Result<Round> {
     cluster.artifacts.hostd = release.program("hostd")?;
     cluster.artifacts.hostctl = release.program("hostctl")?;
     let mut round = Round {
-        counting: vec!["kv.incr NAME".into()],
+        counting: vec![
+            "kv.incr NAME".into(),
+            "kv.eval return(redis.call('rpush',KEYS[1],'x')) 1 list:NAME".into(),
+        ],
         others: Vec::new(),
     };
-    if release.has("plugins/kv/lua") {
-        round
-            .counting
-            .push("kv.eval return(redis.call('rpush',KEYS[1],'x')) 1 list:NAME".into());
-    }
-    for (path, call) in PLUGINS.into_iter().filter(|(path, _)| release.has(path)) {
+    for (path, call) in PLUGINS {
         cluster.plugins.push(release.plugin(path)?);
         round.others.push(call.into());
     }
-    for language in release.template_languages() {
+    for language in TEMPLATE_LANGUAGES {
         cluster.plugins.push(release.template(language)?);
         round.counting.push(format!("visits-{language}.visit NAME"));
     }
@@ -153,11 +143,11 @@ fn start_clients(
     today: &Artifacts,
     round: &Round,
 ) -> Result<Load> {
-    for client in release.clients() {
+    for client in clients::ALL {
         release.once(client.language, || client.install(&release.tree))?;
     }
     let mut load = Load::default();
-    for client in release.clients() {
+    for client in clients::ALL {
         let adapter = Adapter::start(&mut client.command(client.adapter, &release.tree, cluster))?;
         load.add(client.language, Caller::Library(adapter), round.clone());
     }

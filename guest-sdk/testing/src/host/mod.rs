@@ -197,11 +197,7 @@ impl Host {
 
     /// The caller with its claims, as the log has it.
     fn principal(&self) -> Principal {
-        Principal::new(
-            &self.caller,
-            self.claims.as_ref(),
-            self.view().cluster_version(),
-        )
+        Principal::new(&self.caller, self.claims.as_ref())
     }
 
     /// Runs a call. `principal` and `once` count only for a write.

@@ -28,9 +28,6 @@ impl Host {
                 .0
         });
         let places = FoundPassword::places(&all);
-        Ok((
-            principal.with_passwords(&places, view.cluster_version()),
-            sealed,
-        ))
+        Ok((principal.with_passwords(&places), sealed))
     }
 }

@@ -116,7 +116,6 @@ impl Host {
                 let caller = Principal::new(
                     &signature.identity(),
                     Some(&Claims::new(signature.claims())),
-                    self.view().cluster_version(),
                 );
                 (caller, Some(key.to_string()))
             }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use hostd_pki::ClusterSecret;
+use hostd_protocol::cluster_version::VERSION_OLDEST_SERVED;
 
 use super::access::Secret;
 use super::address;
@@ -155,9 +156,25 @@ flags! {
         #[arg(long, env = "HOSTD_RECOVER", value_parser = values::switch)]
         pub(crate) recover: bool,
 
-        /// Behave like an older hostd that supports no newer cluster version than this, to test a rolling upgrade
+        /// Behave like an older hostd that supports no newer cluster version than this (16 or more), to test a rolling upgrade
         #[arg(long, value_name = "VERSION")]
         pub(crate) rules_max: Option<u32>,
+    }
+}
+
+impl ClusterConfig {
+    /// Refuses a node that could never serve.
+    pub(crate) fn check_version_max(&self) -> Result<(), ConfigError> {
+        if self
+            .version_max
+            .is_none_or(|it| it >= VERSION_OLDEST_SERVED)
+        {
+            return Ok(());
+        }
+        let detail = format!(
+            "this hostd serves no cluster version before {VERSION_OLDEST_SERVED}: give {VERSION_OLDEST_SERVED} or more, or remove the flag"
+        );
+        Err(ConfigError::flag("--rules-max", detail))
     }
 }
 

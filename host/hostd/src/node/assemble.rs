@@ -226,7 +226,6 @@ impl Node {
         service
             .readiness
             .wait_for("this node is waiting for a majority, or installing its plugins");
-        // Before that, no rules of the machine apply, and features that need newer ones are refused.
         let cluster = replica.bootstrapped().await;
         if extras.is_copy {
             policy::take_over(replica).await.map_err(|error| {

@@ -87,6 +87,7 @@ pub(super) async fn start(mut config: NodeConfig, mut extras: Extras) -> Result<
 /// Refuses a wrong configuration before anything is written, and sets the memory budget.
 fn check(config: &mut NodeConfig, has_state: bool) -> Result<(), ConfigError> {
     config.check_addresses(has_state)?;
+    config.cluster.check_version_max()?;
     for error in config.mistaken_secrets() {
         if config.cluster.restore.is_some() {
             return Err(error);

@@ -165,22 +165,10 @@ impl Node {
                 .change_plugins(principal, change, deadline())
                 .await?;
         }
-        let replace = true;
         loop {
-            let result = if self.service.cluster_version(deadline()).await?
-                < hostd_protocol::cluster_version::VERSION_ACCOUNTING
-            {
-                let change = PluginChange::Activate { digest, replace };
-                self.service
-                    .change_plugins(principal, change, deadline())
-                    .await
-            } else {
-                let change = MigrationChange::activate(digest, replace, options);
-                self.service
-                    .change_migration(principal, change, deadline())
-                    .await
-            };
-            match result {
+            let change = MigrationChange::activate(digest, true, options);
+            let changed = self.service.change_migration(principal, change, deadline());
+            match changed.await {
                 Err(error) if error.is_still_compiling() => compiling(),
                 result => return result,
             }

@@ -87,14 +87,6 @@ impl Service {
         Ok(!self.has_rules() && self.views.latest().plugins().list().is_empty())
     }
 
-    /// The version of the machine's rules. A new node may have to wait for the log before it knows it.
-    pub(crate) async fn cluster_version(&self, deadline: Instant) -> Result<u32, Failure> {
-        if self.views.latest().runs().is_none() {
-            self.replica.read_barrier(deadline).await?;
-        }
-        Ok(self.views.latest().cluster_version())
-    }
-
     /// Changes the access rules.
     pub(crate) async fn change_policy(
         &self,

@@ -12,13 +12,12 @@ use hostd_gateway::{
     Redirection, Submission, Submitted, Trace,
 };
 use hostd_machine::policy::{Action, allows};
-use hostd_protocol::cluster_version::VERSION_ATTEMPTS;
 use hostd_protocol::database::EVERY_DATABASE;
 use hostd_protocol::operation::Right;
 use hostd_protocol::site::{Digest, Site};
 use hostd_protocol::{
-    Access, CallError, EnrollRequest, Enrolled, Failure, NodeId, Rejection, Request, Response,
-    Revision, SeenKey, Start, Subject, Watch, WatchItem,
+    Access, CallError, EnrollRequest, Enrolled, Failure, FailureCode, NodeId, Rejection, Request,
+    Response, Revision, SeenKey, Start, Subject, Watch, WatchItem,
 };
 use hostd_schema::{ResolvedCall, ResolvedCommand, Schema};
 use tokio::time::Instant;
@@ -193,7 +192,7 @@ impl Catalogue for Service {
         ClusterInfo {
             database_count: view.catalogue().database_count(),
             dates: view.schema_dates(),
-            has_attempts: view.cluster_version() >= VERSION_ATTEMPTS,
+            has_attempts: true,
         }
     }
 }
@@ -231,8 +230,10 @@ impl Authenticator for Service {
         if hostd_protocol::logins::is_token(secret) {
             return Some(self.plugin_logins.authenticate(from, secret.trim_end()));
         }
-        let version = self.views.latest().cluster_version();
-        self.end_users.authenticate(version, from, secret)
+        let caller = self.end_users.authenticate(from, secret)?;
+        // The access rules of a new node or of an old cluster version do not know end users. Clients try again after `overloaded`.
+        let not_yet = |it: Failure| Failure::new(FailureCode::Overloaded, it.message);
+        Some(self.replica.check_served().map_err(not_yet).and(caller))
     }
 
     async fn webhook_secrets(&self, name: &str) -> Result<String, String> {

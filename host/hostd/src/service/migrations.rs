@@ -1,4 +1,4 @@
-//! Requests about upgrades that need cluster version 13: options, cancellation, and reports.
+//! Requests about upgrades: options, cancellation, and reports.
 
 use hostd_protocol::compat::Trial;
 use hostd_protocol::dry_run::DryRunReport;

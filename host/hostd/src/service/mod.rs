@@ -277,15 +277,21 @@ impl Service {
     /// Waits up to three seconds until this node answers reads and writes, because a node that starts or joins becomes a member
     /// soon.
     pub(crate) async fn until_open(&self) -> Result<(), CallError> {
-        if !self.replica.has_joined() {
+        if !self.replica.has_joined() || self.replica.check_served().is_err() {
+            let open = async {
+                if self.replica.has_joined() || self.replica.until_joined().await.is_ok() {
+                    self.replica.until_served().await;
+                }
+            };
             // If this fails, the error below says why.
-            drop(Box::pin(timeout(JOIN_TIMEOUT, self.replica.until_joined())).await);
+            drop(Box::pin(timeout(JOIN_TIMEOUT, open)).await);
         }
         self.refuse_while_closed()
     }
 
-    /// Refuses reads and writes while this node is not a member, so that it has old data or none, and while access rules are
-    /// missing that the cluster must have.
+    /// Refuses reads and writes while this node is not a member, so that it has old data or none, while it has a cluster version
+    /// that it does not serve, and while access rules are missing that the cluster must have.
+    #[hostd_planted::site("serve-old-version")]
     pub(crate) fn refuse_while_closed(&self) -> Result<(), CallError> {
         if !self.replica.has_joined() {
             return Err(failure(
@@ -294,6 +300,7 @@ impl Service {
                  node. The log of this node says what it waits for",
             ));
         }
+        self.replica.check_served()?;
         self.refuse_while_unguarded()
     }
 

@@ -77,7 +77,7 @@ impl Service {
 
 impl Sealed {
     /// Puts the sealed arguments into the batch's command, and keeps the client's. A second call puts those back.
-    pub(super) fn exchange(&mut self, commands: &mut [Command], cluster_version: u32) {
+    pub(super) fn exchange(&mut self, commands: &mut [Command]) {
         let Some(Command::Call {
             principal,
             arguments,
@@ -87,6 +87,6 @@ impl Sealed {
             unreachable!("a batch ends with a command for each call");
         };
         std::mem::swap(arguments, &mut self.arguments);
-        *principal = principal.with_passwords(&self.places, cluster_version);
+        *principal = principal.with_passwords(&self.places);
     }
 }

@@ -91,7 +91,12 @@ impl Service {
         if operation.is_served_before_rules && self.serving() == Serving::WhoMakesRules {
             return Ok(());
         }
-        if operation.is_local {
+        // An admin can save the data of a node that has no majority to leave its old cluster version.
+        let is_rescue = operation.is_served_without_quorum
+            && self.replica.has_joined()
+            && self.replica.check_served().is_err()
+            && self.replica.indecision().is_some();
+        if operation.is_local || is_rescue {
             return self.refuse_while_unguarded();
         }
         self.until_open().await

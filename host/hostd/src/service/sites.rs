@@ -24,6 +24,7 @@ impl Service {
         &self,
         plugin: Option<&str>,
     ) -> Result<Option<(String, Arc<Site>)>, CallError> {
+        self.replica.check_served()?;
         let view = self.views.latest();
         let names = view.catalogue().plugins().map(|it| it.0.name.as_str());
         let mut found = None;
@@ -91,7 +92,10 @@ impl Service {
         let mut may_warn = !has_origin;
         loop {
             sleep(SWEEP_EVERY).await;
-            if may_warn && !matches!(self.site(None), Ok(None)) {
+            if may_warn
+                && self.replica.check_served().is_ok()
+                && !matches!(self.site(None), Ok(None))
+            {
                 tracing::warn!(
                     "a site is deployed, but this node does not serve it; start it with --site-listen or --site-host"
                 );

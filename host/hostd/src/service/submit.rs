@@ -14,10 +14,9 @@ use std::sync::atomic::Ordering;
 use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted};
 use hostd_machine::policy::{Action, allows, judge_trigger};
 use hostd_machine::{QueryTime, View};
-use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
 use hostd_protocol::{
-    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal, Rejection,
-    RejectionCode, Reply, hex,
+    ARGUMENTS_MAX, CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal,
+    Rejection, RejectionCode, Reply, hex,
 };
 use hostd_replica::Writer;
 use hostd_schema::{DeliveryKey, ResolvedCall};
@@ -222,15 +221,10 @@ impl Service {
                 Err(refused) => return vec![Err(refused); calls.len()],
             }
         }
-        let version = self.views.latest().cluster_version();
-        let (mut commands, is_read) = take_commands(
-            calls,
-            (caller, version),
-            mode,
-            self.delivery_key(caller).as_ref(),
-        );
+        let (mut commands, is_read) =
+            take_commands(calls, caller, mode, self.delivery_key(caller).as_ref());
         for call in &mut sealed {
-            call.exchange(&mut commands, version);
+            call.exchange(&mut commands);
         }
         let client = Writer::new(self.visitor(caller));
         let proposed = if let Err(refused) = self.confirm_credential(caller, deadline).await {
@@ -253,7 +247,7 @@ impl Service {
             proposed
         };
         for call in &mut sealed {
-            call.exchange(&mut commands, version);
+            call.exchange(&mut commands);
         }
         restore_calls(calls, commands);
         let cost = client.into_cost();
@@ -278,9 +272,7 @@ impl Service {
         let Some(Credential::Signature(content, id)) = &caller.credential else {
             return None;
         };
-        // Until all nodes add the id, a redelivery to another node would have another key.
-        let has_ids = self.views.latest().cluster_version() >= VERSION_DELIVERY_IDS;
-        let id = id.filter(|_| has_ids).map(|id| hex(&id));
+        let id = id.map(|id| hex(&id));
         let key = DeliveryKey {
             content: &hex(content),
             id: id.as_deref(),
@@ -628,9 +620,8 @@ fn check_call(
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
     command.spec.check_body(arguments)?;
-    let most = hostd_protocol::arguments_max(view.cluster_version());
-    if arguments.len() > most {
-        let message = format!("there are more than {most} arguments; upgrade all nodes for more");
+    if arguments.len() > ARGUMENTS_MAX {
+        let message = format!("there are more than {ARGUMENTS_MAX} arguments");
         return Err(Rejection::new(RejectionCode::TooLarge, message).into());
     }
     if call.call.once.as_ref().is_some_and(Once::is_attempt) {
@@ -658,7 +649,7 @@ pub(super) fn may_be_outdated(error: &CallError) -> bool {
 /// calls until [`restore_calls`], so that nothing is copied.
 fn take_commands(
     calls: &mut [ResolvedCall],
-    (caller, cluster_version): (&Caller, u32),
+    caller: &Caller,
     mode: &Mode,
     delivery_key: Option<&Once>,
 ) -> (Vec<Command>, Vec<bool>) {
@@ -673,7 +664,7 @@ fn take_commands(
         ));
         is_read.push(false);
     }
-    let principal = Principal::new(&caller.identity, caller.claims.as_deref(), cluster_version);
+    let principal = Principal::new(&caller.identity, caller.claims.as_deref());
     for (principal, resolved) in std::iter::repeat_n(principal, calls.len()).zip(calls) {
         is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
         let call = &mut resolved.call;

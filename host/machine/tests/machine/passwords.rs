@@ -30,7 +30,7 @@ fn sealed_with(rig: &Rig, line: &str, cost: HashCost, salt: u8) -> Command {
                 .unwrap();
             task.run(cost, &[salt; 16]).0
         });
-        *principal = principal.with_passwords(&FoundPassword::places(&all), view.cluster_version());
+        *principal = principal.with_passwords(&FoundPassword::places(&all));
     }
     logged
 }
@@ -56,8 +56,7 @@ fn message(outcome: Outcome) -> String {
 fn a_verdict_counts_only_at_a_place_that_a_node_has_marked() {
     let mut rig = with_ada("first-secret");
     let right = sealed(&rig, "log-in ada first-secret");
-    let other_place = Principal::from("test")
-        .with_passwords(r#"["attempt users",0,[]]"#, rig.machine.cluster_version());
+    let other_place = Principal::from("test").with_passwords(r#"["attempt users",0,[]]"#);
     for forged in ["test".into(), other_place] {
         let mut command = right.clone();
         if let Command::Call { principal, .. } = &mut command {

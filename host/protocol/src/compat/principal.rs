@@ -1,4 +1,4 @@
-//! The caller of a logged call before cluster version 16: one text.
+//! The caller of a logged call before cluster version 16, and of a [line of the log](crate::Logged): one text.
 //!
 //! It is the identity, from version 12 on followed by the claims. From version 15 on, the places of passwords can stand
 //! before the identity, and the id of a login before the claims.
@@ -11,15 +11,6 @@ const SEPARATOR: char = '\0';
 
 /// Stands before the places of passwords. [`SEPARATOR`] follows them.
 const PASSWORDS: &str = "\0passwords ";
-
-/// The principal of a call in which a node has replaced the passwords at these places. No client chooses its principal, so
-/// none can pass its own text off as a hash or a verdict.
-pub(crate) fn with_passwords(principal: &str, places: &str) -> String {
-    format!(
-        "{PASSWORDS}{places}{SEPARATOR}{}",
-        split_passwords(principal).1
-    )
-}
 
 /// The places of passwords, which are empty for most calls, and the rest of a principal.
 pub(crate) fn split_passwords(principal: &str) -> (&str, &str) {
@@ -103,11 +94,11 @@ mod tests {
 
     #[test]
     fn no_identity_passes_for_the_places_of_passwords() {
-        let forged = with_passwords("admin", "[0]");
+        let forged = format!("{PASSWORDS}[0]{SEPARATOR}admin");
         assert_eq!(split_passwords(&forged), ("[0]", "admin"));
         let joined = join(&forged, None);
         assert_eq!(split_passwords(&joined), ("", &*forged));
-        assert_eq!(split(&with_passwords(&joined, "[1]")), (&*forged, None));
+        assert_eq!(split(&joined), (&*forged, None));
     }
 
     #[test]

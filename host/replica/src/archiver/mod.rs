@@ -19,7 +19,6 @@ mod uploader;
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    io,
     panic::{AssertUnwindSafe, resume_unwind},
     sync::Arc,
     time::Duration,
@@ -27,7 +26,6 @@ use std::{
 
 use futures_util::FutureExt as _;
 use hostd_archive::Archive;
-use hostd_protocol::cluster_version::VERSION_BACKUP;
 use hostd_protocol::{NodeId, backup::MemberBackup};
 use tokio::{
     sync::watch,
@@ -166,10 +164,6 @@ impl Archiver {
         &self,
         within: Duration,
     ) -> BTreeMap<NodeId, Option<BackupReport>> {
-        // Members of an older hostd do not know the question.
-        if self.state.latest().cluster_version() < VERSION_BACKUP {
-            return BTreeMap::new();
-        }
         let others = self.cluster.other_nodes();
         let asked = self.cluster.ask_each(others, PeerRequest::Backup, within);
         let report = |(id, response)| match response {
@@ -212,12 +206,7 @@ async fn take_part(archiver: &Archiver, archiving: &Archiving) {
         cluster: archiver.state.bootstrapped().await.into(),
         store: archiving.settings.store.clone(),
     };
-    while archiver.state.latest().cluster_version() < VERSION_BACKUP {
-        let reason = format!("it needs cluster version {VERSION_BACKUP}; upgrade all nodes");
-        archiving.note::<()>("begin", Err(io::Error::other(reason)));
-        sleep(Duration::from_secs(1)).await;
-    }
-    archiving.note("begin", Ok(()));
+    archiver.state.until_served().await;
     let (decided, mut uploads) = watch::channel(false);
     let upload_in_turn = async {
         while uploads.wait_for(|uploads| *uploads).await.is_ok() {

@@ -94,7 +94,7 @@ impl Uploader<'_> {
             .filter_map(|(id, it)| Some((*id, &it.as_ref()?.status)));
         let here = statuses.filter(|(_, it)| it.location == location);
         let named: Vec<_> = here.map(|(id, it)| (id, it.keep_ms)).collect();
-        // A member of an older hostd, or one that cannot reach the store, has recorded nothing.
+        // A member that cannot reach the store has recorded nothing.
         for &(id, ms) in &named {
             if !current.contains(&(id, ms)) {
                 drop(self.put(Name::Retention(id, ms), Bytes::new()).await);

@@ -9,7 +9,6 @@ use std::{
 
 use bytes::Bytes;
 use hostd_archive::{Archive, Hashes, Name, ReadError, Segment, Timeline};
-use hostd_protocol::cluster_version::VERSION_LINKED_BACKUP;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -103,14 +102,8 @@ impl<'a> Uploader<'a> {
     ) -> impl Fn(&Name, &[u8], &Hashes) -> io::Result<Bytes> + Send + use<> {
         let archive = self.archive.clone();
         let recipients = self.archiving.settings.recipients.clone();
-        let is_linked = self.archiver.state.latest().cluster_version() >= VERSION_LINKED_BACKUP;
         move |name, content, hashes| {
-            hostd_archive::seal(
-                &archive.path(name),
-                content,
-                is_linked.then_some(hashes),
-                &recipients,
-            )
+            hostd_archive::seal(&archive.path(name), content, Some(hashes), &recipients)
         }
     }
 

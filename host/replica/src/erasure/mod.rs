@@ -17,7 +17,6 @@ use std::{
 use hostd_machine::{Cut, Held, PluginLogs, StoreErasure, View};
 use hostd_protocol::{
     Command, TimeNs,
-    cluster_version::VERSION_ERASURE,
     erasure::{Erasure, Round},
 };
 use parking_lot::Mutex;
@@ -149,7 +148,7 @@ impl Eraser {
             let waited =
                 Duration::from_nanos(view.erasure().steady_since_round()).max(seen.1.elapsed());
             if (last.is_none() || waited >= self.period())
-                && view.cluster_version() >= VERSION_ERASURE
+                && state.is_served()
                 && self.cluster.is_leader()
                 && state.clock().now().is_some()
                 && !state.quarantined()

@@ -6,7 +6,6 @@ use std::{collections::BTreeMap, time::Duration};
 use hostd_machine::{Cut, View};
 use hostd_protocol::{
     NodeId, TimeNs,
-    cluster_version::VERSION_ERASURE,
     erasure::{Erasure, Hold},
 };
 
@@ -132,22 +131,15 @@ impl Eraser {
             return None;
         }
         let mut reports = BTreeMap::from([(self.cluster.id(), Some(self.report().await))]);
-        let has_version = state.latest().cluster_version() >= VERSION_ERASURE;
-        if has_version {
-            let others = self.cluster.other_nodes();
-            let asked = self
-                .cluster
-                .ask_each(others, PeerRequest::Erasure, ANSWER_TIMEOUT);
-            reports.extend(asked.await.into_iter().map(|(id, answer)| match answer {
-                Some(PeerResponse::Erasure(report)) => (id, Some(*report)),
-                _ => (id, None),
-            }));
-        }
+        let others = self.cluster.other_nodes();
+        let asked = self
+            .cluster
+            .ask_each(others, PeerRequest::Erasure, ANSWER_TIMEOUT);
+        reports.extend(asked.await.into_iter().map(|(id, answer)| match answer {
+            Some(PeerResponse::Erasure(report)) => (id, Some(*report)),
+            _ => (id, None),
+        }));
         let mut all = combined(&reports);
-        if !has_version {
-            let reason = format!("it needs cluster version {VERSION_ERASURE}; upgrade all nodes");
-            all.hold(0, "version", reason);
-        }
         let bound = all.bound?;
         let view = state.latest();
         let last_round = view.erasure().rounds().last().map_or(0, |it| it.time);

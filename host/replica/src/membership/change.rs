@@ -102,7 +102,6 @@ impl MemberChanges {
         decide(view.policy(), &name, Action::Join(id))
             .map_err(|reason| Failure::new(FailureCode::PermissionDenied, reason))
             .map_err(Refusal::untouched)?;
-        // Nodes of older versions do not check their own address.
         check_address(&node.address)
             .map_err(|why| invalid(format!("--advertise of node {id}: {why}")))?;
         let _turn = self.turn(deadline).await?;

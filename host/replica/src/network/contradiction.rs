@@ -191,7 +191,7 @@ pub(crate) fn check_candidate(
     replica: &ReplicaInner,
     from: &Hello,
     last: Option<LogId>,
-    history: Option<&TermHistory>,
+    history: &TermHistory,
 ) -> Result<(), String> {
     let own = replica
         .log
@@ -203,7 +203,7 @@ pub(crate) fn check_candidate(
                 .into(),
         );
     }
-    let found = history.and_then(|it| replica.log.history().contradiction(it, false));
+    let found = replica.log.history().contradiction(history, false);
     found.map_or(Ok(()), |index| Err(refuse_member(replica, from, index)))
 }
 

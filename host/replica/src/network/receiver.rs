@@ -27,8 +27,6 @@ pub struct SnapshotReceiver {
     head: SnapshotHead,
     /// `None` if Raft will not install this snapshot, so that its chunks are not needed.
     turn: Option<Turn>,
-    /// Whether the chunks arrive compressed. They stay so until they are installed.
-    pub(super) is_compressed: bool,
     news: Periodic,
 }
 
@@ -50,7 +48,6 @@ impl SnapshotReceiver {
             mode: inner.cluster.config().mode.clone(),
             head,
             turn: None,
-            is_compressed: false,
             news: Periodic::new(),
         };
         // A deposed leader must not interrupt the copy of its successor.
@@ -108,11 +105,14 @@ impl SnapshotReceiver {
     }
 
     /// Drops the chunks of earlier attempts.
-    pub(super) async fn clear(&mut self) -> Result<(), String> {
+    ///
+    /// # Errors
+    /// As [`Self::chunk`].
+    pub async fn clear(&mut self) -> Result<(), String> {
         self.write(Partial::clear).await
     }
 
-    /// Adds the next chunk.
+    /// Adds the next chunk, which stays compressed until it is installed.
     ///
     /// # Errors
     /// This node's disk does not take it. The file is removed then, because the disk may be full.
@@ -161,7 +161,6 @@ impl SnapshotReceiver {
                 SnapshotData::Received(ReceivedSnapshot {
                     bytes: partial.prefix.bytes,
                     file: partial.finish(),
-                    is_compressed: self.is_compressed,
                     progress,
                 })
             }

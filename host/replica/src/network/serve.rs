@@ -34,6 +34,7 @@ impl ReplicaInner {
                 .is_some_and(|it| it.incarnation == sender.identity.incarnation)
         };
         Ok(match request {
+            PeerRequest::Reserved1(never) => match never {},
             PeerRequest::Identify => PeerResponse::Identity(self.info()),
             PeerRequest::Status => PeerResponse::Status(Box::new(self.status.own_status())),
             PeerRequest::Report => PeerResponse::Report(self.status.own_report().into()),
@@ -88,15 +89,6 @@ impl ReplicaInner {
             }
             PeerRequest::Writes { commands, within } => {
                 let outcomes = writes.propose_as_leader(&commands, None, until(within));
-                PeerResponse::Outcomes(fitting(outcomes.await?, OUTCOMES_BYTES_MAX))
-            }
-            PeerRequest::VisitorWrites {
-                commands,
-                visitor,
-                within,
-            } => {
-                let writer = Writer::new(Some(visitor));
-                let outcomes = writes.propose_as_leader(&commands, Some(&writer), until(within));
                 PeerResponse::Outcomes(fitting(outcomes.await?, OUTCOMES_BYTES_MAX))
             }
             PeerRequest::ClientWrites {

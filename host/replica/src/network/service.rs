@@ -5,13 +5,12 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use hostd_protocol::cluster_version::VERSION_RESUMED_SNAPSHOTS;
 use hostd_protocol::{Failure, FailureCode, NodeId};
 use openraft::raft::AppendEntriesRequest;
 
 use super::{contradiction, receiver::SnapshotReceiver};
 use crate::{
-    directory,
+    advice, directory,
     hold::Doubt,
     membership::number_in_use,
     messages::{
@@ -125,6 +124,9 @@ impl PeerService {
             replica.cluster.note_caller(&hello.identity.address);
         }
         check_cluster(&replica, hello)?;
+        if hello.is_too_old() {
+            return Err(HelloRejection::permanent(advice::old_peer(&hello.software)));
+        }
         // A node that replaces a member is not known here before the leader has added it.
         if hello.replaces || hello.member_as_of > replica.cluster.membership_index() {
             return Ok(());
@@ -277,13 +279,12 @@ impl PeerService {
                 let answer = contradiction::check_heartbeat(&replica, from, acknowledged, answer);
                 answer.await.map(ControlResponse::Heartbeat)
             }
-            ControlRequest::Vote(request) => self.vote(from, request, false, None).await,
-            ControlRequest::PreVote(request) => self.vote(from, request, true, None).await,
+            ControlRequest::Reserved1(never) | ControlRequest::Reserved2(never) => match never {},
             ControlRequest::Candidate {
                 request,
                 is_pre_vote,
                 history,
-            } => self.vote(from, request, is_pre_vote, Some(&history)).await,
+            } => self.vote(from, request, is_pre_vote, &history).await,
             ControlRequest::Transfer(_) if !self.replica()?.cluster.may_lead() => {
                 Err("this node must not lead: it is not a member, or its state is wrong".into())
             }
@@ -300,7 +301,7 @@ impl PeerService {
         from: &Hello,
         request: VoteRequest,
         is_pre_vote: bool,
-        history: Option<&TermHistory>,
+        history: &TermHistory,
     ) -> Result<ControlResponse, String> {
         let raft = &self.0.raft;
         contradiction::check_candidate(&*self.replica()?, from, request.last_log_id(), history)?;
@@ -326,10 +327,9 @@ impl PeerService {
         Ok(ControlResponse::Vote(answer.into()))
     }
 
-    /// The history of this node's log, if the other node can compare it with its own.
-    pub(super) fn history_for(&self, other: &Hello) -> Option<TermHistory> {
-        let replica = self.0.replica.upgrade().filter(|_| other.can_testify())?;
-        Some(replica.log.history())
+    /// The history of this node's log, which another node compares with its own.
+    pub(super) fn history(&self) -> Result<TermHistory, String> {
+        Ok(self.replica()?.log.history())
     }
 
     /// Checks the log of the leader `from`, which opens a stream for entries or a snapshot.
@@ -356,23 +356,11 @@ impl PeerService {
         replica.serve(from, request).await
     }
 
-    /// Begins to receive a snapshot. `from` is how the sending node introduced itself.
+    /// Begins to receive a snapshot, and keeps the chunks of earlier attempts. `from` is how the sending node introduced itself.
     ///
     /// # Errors
     /// This node's disk does not take it, or it contradicts this node's log.
     pub async fn receive_snapshot(
-        &self,
-        from: &Hello,
-        head: SnapshotHead,
-    ) -> Result<SnapshotReceiver, String> {
-        let mut receiver = self.resume_snapshot(from, head).await?;
-        receiver.clear().await?;
-        receiver.announce();
-        Ok(receiver)
-    }
-
-    /// As [`Self::receive_snapshot`], but keeps the chunks of earlier attempts.
-    pub(super) async fn resume_snapshot(
         &self,
         from: &Hello,
         head: SnapshotHead,
@@ -389,11 +377,9 @@ impl PeerService {
         SnapshotReceiver::open(self.replica()?, head).await
     }
 
-    /// Where the chunks of an outgoing snapshot are read, and whether all members can resume one.
-    pub(super) fn snapshot_settings(&self) -> Result<(WriterMode, bool), String> {
-        let replica = self.replica()?;
-        let resumes = replica.state.latest().cluster_version() >= VERSION_RESUMED_SNAPSHOTS;
-        Ok((replica.cluster.config().mode.clone(), resumes))
+    /// Where the chunks of an outgoing snapshot are read.
+    pub(super) fn snapshot_mode(&self) -> Result<WriterMode, String> {
+        Ok(self.replica()?.cluster.config().mode.clone())
     }
 
     /// Keeps the log after the snapshot at `index` for the member that gets it. Returns false if it is too late.

@@ -52,7 +52,6 @@ pub enum SnapshotData {
 #[derive(Debug)]
 pub struct ReceivedSnapshot {
     pub(crate) file: SpoolFile,
-    pub(crate) is_compressed: bool,
     /// Size of its chunks together, as they are in the file.
     pub(crate) bytes: u64,
     /// Gets the bytes that the installation has read.
@@ -70,11 +69,7 @@ impl ReceivedSnapshot {
             if news.is_due() {
                 tracing::info!(bytes, of = self.bytes, "still installing the snapshot");
             }
-            if self.is_compressed {
-                compression::decompress(&chunk)
-            } else {
-                Ok(chunk)
-            }
+            compression::decompress(&chunk)
         }))
     }
 }

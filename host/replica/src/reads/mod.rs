@@ -67,7 +67,9 @@ impl ReadPath {
             return Err(quarantined());
         }
         let shown = self.state.latest().position();
-        if shown.is_some_and(|shown| self.lease.read_index(shown) == Some(shown.index)) {
+        if shown.is_some_and(|shown| self.lease.read_index(shown) == Some(shown.index))
+            && self.state.is_served()
+        {
             return Ok(());
         }
         self.catch_up(deadline).await
@@ -89,14 +91,17 @@ impl ReadPath {
                 .run(|| self.read_index_once(deadline))
                 .await?;
             let mut applied = self.state.progress().applied_next.clone();
-            let reached = applied.wait_for(|next| *next > index);
+            let reached = applied.wait_for(|next| *next > index && self.state.is_served());
             match timeout_at(deadline, reached).await {
                 Ok(Ok(_)) => Ok(()),
                 Ok(Err(_)) => Err(stopped().failure),
-                Err(_) => Err(Failure::new(
-                    FailureCode::Timeout,
-                    "this node did not catch up with the leader in time; try again, or ask another node",
-                )),
+                Err(_) => {
+                    self.state.check_served()?;
+                    Err(Failure::new(
+                        FailureCode::Timeout,
+                        "this node did not catch up with the leader in time; try again, or ask another node",
+                    ))
+                }
             }
         })
     }

@@ -8,7 +8,6 @@ use std::{
 };
 
 use hostd_machine::View;
-use hostd_protocol::cluster_version::VERSION_DATES;
 use hostd_protocol::{ClockComparison, Command, NodeId, TimeNs, show_apart};
 use tokio::time::{sleep, timeout};
 
@@ -103,13 +102,8 @@ impl Keeper {
         let correction = view.dates().correction();
         let voters = cluster.state().voters();
         let off = majority_off(&ahead, &voters, correction);
-        let can_correct = view.cluster_version() >= VERSION_DATES;
         let is_small = off.unwrap_or(0).unsigned_abs() <= STEERED_MAX_NS;
-        clock.steer(if is_small || !can_correct {
-            off.unwrap_or(0)
-        } else {
-            0
-        });
+        clock.steer(if is_small { off.unwrap_or(0) } else { 0 });
         let Some(off) = off else {
             return CHECK_INTERVAL;
         };
@@ -118,7 +112,7 @@ impl Keeper {
         let compared = comparison(ahead, right, dates_ahead);
         self.named.name(&compared, |_| true);
         clock.set_compared(compared);
-        if is_small || !can_correct {
+        if is_small || !cluster.state().is_served() {
             self.off = None;
         } else if self.has_lasted(off, clock.uptime()) {
             correct_dates(proposer, right, off).await;
@@ -130,10 +124,6 @@ impl Keeper {
     fn first_time(&mut self, cluster: &Cluster, view: &View) -> Option<TimeNs> {
         let clock = cluster.state().clock();
         let applied = view.time();
-        // Members of an older hostd cannot be asked.
-        if view.cluster_version() < VERSION_DATES {
-            return Some(clock.wall().max(applied));
-        }
         let uptime = clock.uptime();
         let since = *self.unknown_since.get_or_insert(uptime);
         let (known, ahead) = clock.reported(applied, uptime);
@@ -166,14 +156,6 @@ impl Keeper {
     async fn follow(&mut self, cluster: &Cluster) -> Duration {
         let clock = cluster.state().clock();
         (self.unknown_since, self.off) = (None, None);
-        let view = cluster.state().latest();
-        if view.cluster_version() < VERSION_DATES {
-            // The leader may be of an older hostd, which cannot be asked. A new node does not know yet.
-            if clock.now().is_none() && view.runs().is_some() {
-                clock.begin(clock.wall().max(view.time()));
-            }
-            return CHECK_INTERVAL;
-        }
         let asked = clock.uptime();
         let request = PeerRequest::Clock {
             wall: clock.wall(),

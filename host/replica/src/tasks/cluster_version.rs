@@ -4,13 +4,17 @@
 //! versions the others support, and logs the change. A member that does not support it would have to stop. So a
 //! member that does not answer delays the change, even a learner. Nothing happens for a few seconds after the
 //! membership or the leader has changed, because a member that is being replaced is missing for a moment.
+//!
+//! A cluster below [`VERSION_OLDEST_SERVED`] changes to that version at once, and a majority is enough: the greeting has refused
+//! every peer that lacks it. That cannot happen before an election, because only a leader knows which entries are committed, and
+//! those must be applied under the version that logged them.
 
 use std::{sync::Arc, time::Duration};
 
-use hostd_protocol::{Command, EngineIdentity};
+use hostd_protocol::{Command, EngineIdentity, cluster_version::VERSION_OLDEST_SERVED};
 use tokio::time::{Instant, timeout};
 
-use super::checkpointer::Checkpoints;
+use super::{checkpointer::Checkpoints, turns::Turns};
 use crate::{
     cluster::Cluster, membership::MemberChanges, messages::Refusal, proposer::Proposer,
     status::Status,
@@ -36,6 +40,7 @@ pub(crate) struct Upgrader {
 impl Upgrader {
     /// Runs until the replica stops. Only the leader does anything.
     pub(crate) async fn keep_raising(self) {
+        self.leave_old_version().await;
         let mut server = self.cluster.raft().changes();
         let mut known = self.term_and_membership();
         let mut since = Instant::now();
@@ -62,6 +67,27 @@ impl Upgrader {
         }
     }
 
+    /// Changes to the oldest version that is served, if the cluster has an older one. A follower may wait here until it leads.
+    async fn leave_old_version(&self) {
+        let state = self.cluster.state();
+        state.bootstrapped().await;
+        if let Some(reason) = state.old_version() {
+            tracing::info!("{reason}");
+        }
+        let mut supported = state.supported_versions().into_iter();
+        let Some(engine) = supported.find(|it| it.rules == VERSION_OLDEST_SERVED) else {
+            return;
+        };
+        let mut turns = Turns::new(&self.cluster);
+        while turns.lead().await && !state.is_served() {
+            tracing::info!(%engine, "the cluster changes to the oldest version that this hostd serves");
+            if let Err(refusal) = self.change_to(engine.clone(), ()).await {
+                tracing::debug!(reason = %refusal.failure, "the change is not complete");
+                turns.rest(Err(refusal)).await;
+            }
+        }
+    }
+
     /// The term, and the index of the entry that made the membership.
     fn term_and_membership(&self) -> (u64, Option<u64>) {
         let term = self.cluster.leadership().borrow().term;
@@ -80,6 +106,11 @@ impl Upgrader {
             return Ok(());
         }
         tracing::info!(%engine, "all members support a newer cluster version: the cluster changes to it");
+        self.change_to(engine, changing).await
+    }
+
+    /// Logs a version and a checkpoint. `guard` is held until the version is applied.
+    async fn change_to(&self, engine: EngineIdentity, guard: impl Send) -> Result<(), Refusal> {
         let mut proposal =
             self.proposer
                 .enqueue(&[&Command::Engine { engine }], Vec::new(), None)?;
@@ -88,7 +119,7 @@ impl Upgrader {
             Ok(answer) => drop(answer?),
             Err(_) => return Ok(()),
         }
-        drop(changing);
+        drop(guard);
         // So a hostd that no longer supports the old version can start from the state on disk.
         self.checkpoints.make_checkpoint().await
     }

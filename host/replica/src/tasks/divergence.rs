@@ -2,10 +2,10 @@
 //!
 //! When a node has written a checkpoint, it asks the voters for their digests, until a majority of them has the same one. If
 //! that is not its own, the node quarantines itself: it serves no reads, does not lead, and stays so over restarts until a
-//! snapshot replaces its state. The question is the status, which nodes of all releases answer.
+//! snapshot replaces its state.
 //!
 //! A voter reports only its newest checkpoint. So the leader also puts the majority's digest into the next checkpoint's entry,
-//! for nodes that are behind, and for those of older releases, which do not ask.
+//! for nodes that are behind.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 

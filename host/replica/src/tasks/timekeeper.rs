@@ -76,12 +76,12 @@ impl Timekeeper {
     /// Bootstraps the cluster and fires timers, until the replica stops.
     pub(crate) async fn run_timers(self: Arc<Self>) {
         let mut turns = Turns::new(&self.cluster);
+        while self.state.cluster_id().is_none() && turns.lead().await {
+            let bootstrapped = self.bootstrap_cluster().await;
+            turns.rest(bootstrapped.map(|()| Duration::ZERO)).await;
+        }
         while turns.begin().await {
-            let turn = async {
-                self.bootstrap_cluster().await?;
-                self.wake().await
-            };
-            turns.rest(turn.await).await;
+            turns.rest(self.wake().await).await;
         }
     }
 
@@ -112,7 +112,7 @@ impl Timekeeper {
             members.all(|member| member.honours.contains(engine))
         };
         let supported = self.state.supported_versions();
-        let engine = supported.iter().rev().find(all_can).or(supported.first());
+        let engine = supported.iter().rev().find(all_can).or(supported.last());
         let engine = engine.expect("an engine honours at least one").clone();
         tracing::info!(cluster = bootstrap.cluster, "founding the cluster");
         let command = Command::Bootstrap {

@@ -24,8 +24,15 @@ impl<'a> Turns<'a> {
         Self { cluster, applied }
     }
 
-    /// Waits until this node leads and knows the cluster's time. Returns `false` if the replica has stopped.
+    /// As [`Self::lead`], and first until this node has a cluster version that it serves.
+    #[hostd_planted::site("tasks-under-old-version")]
     pub(super) async fn begin(&self) -> bool {
+        self.cluster.state().until_served().await;
+        self.lead().await
+    }
+
+    /// Waits until this node leads and knows the cluster's time. Returns `false` if the replica has stopped.
+    pub(super) async fn lead(&self) -> bool {
         if !self.until_leader_is(true).await {
             return false;
         }

@@ -15,7 +15,6 @@ use std::{
 };
 
 use futures_util::future::BoxFuture;
-use hostd_protocol::cluster_version::{VERSION_TRACES, VERSION_VISITOR_WRITES};
 use hostd_protocol::{
     Command, Failure, FailureCode, Once, Outcome, PluginChange, RejectionCode, operation::Retry,
 };
@@ -116,27 +115,13 @@ impl WritePath {
     ) -> Result<Outcomes, Refusal> {
         self.apply_groups.note_client();
         let within = remaining(deadline);
-        let version = self.state.latest().cluster_version();
-        let visitor = writer.and_then(|it| it.visitor);
-        let request = match (
-            commands,
-            visitor.filter(|_| version >= VERSION_VISITOR_WRITES),
-        ) {
-            _ if writer.is_some() && version >= VERSION_TRACES => PeerRequest::ClientWrites {
+        let request = match writer {
+            Some(writer) => PeerRequest::ClientWrites {
                 commands: commands.to_vec(),
-                visitor,
+                visitor: writer.visitor,
                 within,
             },
-            (_, Some(visitor)) => PeerRequest::VisitorWrites {
-                commands: commands.to_vec(),
-                visitor,
-                within,
-            },
-            ([command], None) => PeerRequest::Write {
-                command: Box::new(command.clone()),
-                within,
-            },
-            _ => PeerRequest::Writes {
+            None => PeerRequest::Writes {
                 commands: commands.to_vec(),
                 within,
             },
@@ -145,7 +130,6 @@ impl WritePath {
         let response = self.cluster.ask_leader(leader, request, deadline).await;
         let response = response.inspect_err(|refusal| note_refusal(writer, refusal, asked))?;
         match response {
-            PeerResponse::Outcome(outcome) if commands.len() == 1 => Ok(vec![Ok(outcome)]),
             PeerResponse::Outcomes(outcomes) if outcomes.len() == commands.len() => Ok(outcomes),
             PeerResponse::ClientOutcomes(outcomes, cost) if outcomes.len() == commands.len() => {
                 writer.ok_or_else(misunderstood)?.add(cost);
@@ -165,6 +149,7 @@ impl WritePath {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
+        self.state.check_served().map_err(Refusal::untouched)?;
         let reader = self.reader.get();
         let (mut writes, reads) = pipeline::split(&self.state.latest(), commands, reader.is_some());
         let growth_check = if self.low_disk.is_on() {

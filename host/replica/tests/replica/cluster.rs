@@ -396,6 +396,23 @@ async fn members_are_added_promoted_demoted_and_removed() {
 }
 
 #[tokio::test]
+async fn a_peer_before_0_7_is_refused_with_the_next_step() {
+    let cluster = Cluster::paused();
+    let _first = cluster.start(1).await;
+    let service = cluster.hub.service(2, 1).unwrap();
+    let greet = |software: &str| {
+        let mut hello = service.hello().unwrap();
+        (hello.node, hello.software) = (2, software.into());
+        service.admit(&hello, None)
+    };
+    for software in ["0.7.0", "0.10.1", "1.0.0"] {
+        assert_eq!(greet(software), Ok(()));
+    }
+    let refused = greet("0.6.9").unwrap_err();
+    assert!(refused.is_permanent && refused.reason.contains("Stop all nodes"));
+}
+
+#[tokio::test]
 async fn a_node_that_does_not_know_the_cluster_version_cannot_join() {
     let cluster = Cluster::paused();
     let first = cluster.start(1).await;

@@ -32,8 +32,11 @@ fn run(bytes: &[u8]) {
 fn seeds() -> Vec<Vec<u8>> {
     let call = |once: Option<_>| Command::Call {
         // A typed caller, and a text.
-        principal: hostd_protocol::Principal::from("alice")
-            .with_passwords("[0]", 15 + u32::from(once.is_some())),
+        principal: hostd_protocol::Principal::from("alice").with_passwords(if once.is_some() {
+            "[0]"
+        } else {
+            ""
+        }),
         plugin: Some("kv".into()),
         command: "set".into(),
         arguments: vec![b"key".to_vec().into(), b"value".to_vec().into()],

@@ -126,13 +126,11 @@ fn check(user: &EndUser, signer: usize, claims: &Value) {
     let (identity, listed) = (format!("jwt:{}", user.subject), user.claims.as_deref());
     assert_eq!(check_new_identity(&identity), Ok(()));
     let claims = listed.map(Claims::new);
-    for cluster_version in [15, 16] {
-        let logged = Principal::new(&identity, claims.as_ref(), cluster_version);
-        assert_eq!(
-            (logged.identity(), logged.claims().as_deref()),
-            (&*identity, claims.as_ref())
-        );
-    }
+    let logged = Principal::new(&identity, claims.as_ref());
+    assert_eq!(
+        (logged.identity(), logged.claims().as_deref()),
+        (&*identity, claims.as_ref())
+    );
 }
 
 fn seeds() -> Vec<Vec<u8>> {

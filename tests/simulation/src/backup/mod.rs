@@ -12,8 +12,6 @@ mod replays;
 mod successor;
 mod uploads;
 
-use hostd_protocol::cluster_version::VERSION_BACKUP;
-
 pub(crate) use self::uploads::{Accident, Uploads};
 use crate::chance::Chance;
 use crate::world::{Violation, World};
@@ -29,7 +27,7 @@ const MOMENTS_OF_COPY: usize = 1;
 /// Checks the archive after all faults have ended. No node runs afterwards.
 pub(crate) fn judge(world: &mut World) -> Result<(), Violation> {
     let last = world.backup.as_ref().and_then(|it| it.log.last());
-    let Some(last) = last.filter(|entry| entry.version >= VERSION_BACKUP) else {
+    let Some(last) = last else {
         return Ok(());
     };
     let (end, deadline_ms) = (last.position.index + 1, world.now_ms() + COMPLETE_MS);

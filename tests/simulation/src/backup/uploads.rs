@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use anyhow::{Result, bail, ensure};
 use hostd_archive::{Name, Timeline};
-use hostd_protocol::cluster_version::VERSION_BACKUP;
 
 use super::reference::Log;
 use crate::plan::Plan;
@@ -186,7 +185,7 @@ impl Uploads {
                 || now_ms - self.applied_ms <= PAUSE_MS,
             "writes stop while the store has a fault"
         );
-        let leader = leader.filter(|_| is_store_healthy && last.version >= VERSION_BACKUP);
+        let leader = leader.filter(|_| is_store_healthy && last.version > 0);
         // A handover in a healthy cluster is no excuse.
         if leader.is_none() || leader != self.leader && !self.is_cluster_healthy {
             self.disturbed = last.position.index;

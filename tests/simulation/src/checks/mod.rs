@@ -13,6 +13,7 @@ mod durability;
 mod elections;
 mod log_matching;
 mod members;
+mod old_version;
 mod purges;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -150,6 +151,13 @@ impl Invariants {
         for invariant in &mut self.all {
             invariant.rewritten(from);
         }
+    }
+
+    /// All nodes of a release before the oldest served cluster version have ended, and only newer ones start.
+    pub(crate) fn left_old_release(&mut self) {
+        let term = self.leader.map_or(0, |(_, term)| term);
+        self.all
+            .push(Box::new(old_version::OldVersion::after(term)));
     }
 
     /// Ends a check whose guarantee a script breaks on purpose.

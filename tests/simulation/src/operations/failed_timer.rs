@@ -46,8 +46,6 @@ async fn violation(
     id: &str,
     action: TimerAction,
 ) -> Result<Option<String>, CallError> {
-    // This fails while the cluster follows older rules.
-    client.failed_timer_counts().await?;
     client.call("hostile.timer", [id, "50"]).await?;
     if !has_fired(client, id).await? {
         return Ok(None);

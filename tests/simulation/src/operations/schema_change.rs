@@ -141,8 +141,6 @@ async fn change(
     versions: &Orders,
     ids: &[u64],
 ) -> Result<Result<(), String>, CallError> {
-    // This fails while the cluster follows older rules, which have no schemas either.
-    client.failed_timer_counts().await?;
     let version = match fill(client, versions).await? {
         Ok(version) => version,
         Err(violation) => return Ok(Err(violation)),

@@ -6,6 +6,7 @@ mod bad_entry;
 mod careless;
 mod erasure;
 mod failing_compiler;
+mod old_log;
 mod renewed_founder;
 mod scripts;
 mod template;
@@ -58,6 +59,7 @@ pub(crate) fn quiet(seed: u64) -> Plan {
         one_by_one: false,
         has_peers: false,
         alone: None,
+        old_version: None,
         checkpoint: CheckpointPolicy {
             bytes: 256 << 10,
             interval: Duration::from_secs(4),

@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use hostd_client::{CallError, Client, PluginChange, PolicyChange, Reply};
 
 use super::{
-    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, careless, erasure, failing_compiler, quiet,
-    renewed_founder, template,
+    CALLERS, NODES, Scene, WAIT_TIMEOUT, bad_entry, careless, erasure, failing_compiler, old_log,
+    quiet, renewed_founder, template,
 };
 use crate::faults::partition::{self, host};
 use crate::fixtures::Fixtures;
@@ -47,6 +47,8 @@ pub(crate) enum Script {
     LoneSkip,
     /// The answer to a follower's write is lost, and the follower finds no leader afterwards
     LostAnswer,
+    /// A cluster of an old release is killed at work, and starts with this one, under faults
+    OldLog,
     /// An operator skips a command on two nodes, and the third has applied it
     PassedEntry,
     /// A plugin is removed, and all nodes restart with it in `--plugin`
@@ -83,6 +85,7 @@ impl Script {
     pub(crate) fn plan(self, seed: u64) -> Plan {
         match self {
             Self::Erasure => erasure::plan(seed),
+            Self::OldLog => old_log::plan(seed),
             Self::RenewedFounder => renewed_founder::plan(seed),
             Self::Careless => Plan {
                 has_peers: true,
@@ -112,6 +115,7 @@ impl Script {
             Self::FailingCompiler => failing_compiler::play(scene),
             Self::LateAnswers => late_answers(scene),
             Self::LostAnswer => lost_answer(scene),
+            Self::OldLog => old_log::play(scene),
             Self::RemovedPlugin => removed_plugin(scene),
             Self::RenewedFounder => renewed_founder::play(scene),
             Self::RevokedRule => revoked_rule(scene),

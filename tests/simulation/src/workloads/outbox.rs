@@ -98,7 +98,6 @@ impl Workload for Outbox {
     fn step(self: Arc<Self>, mut user: User) -> Boxed<User> {
         Box::pin(async move {
             if !self.has_endpoint.load(Ordering::Relaxed) {
-                // This fails while the cluster follows older rules.
                 if user.client.set_endpoint(endpoint()).await.is_ok() {
                     self.has_endpoint.store(true, Ordering::Relaxed);
                 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use hostd_client::{CallError, Candidate, Client, Endpoint, EndpointOptions};
-use hostd_protocol::cluster_version::VERSION_STEPS;
 use hostd_protocol::deploy::{Application, Confirmation, DeclaredPlugin, Item, Plan};
 use hostd_protocol::rollback::Subject;
 use hostd_protocol::site::Site;
@@ -65,10 +64,6 @@ async fn differences(client: &Client, model: &Application) -> Result<BTreeSet<It
 /// Deploys and rolls back. A rejection ends the round, and the next one begins with a new model.
 pub(super) async fn round(user: &mut User, versions: &[Arc<[u8]>]) -> Result<()> {
     let client = &user.client;
-    let engine = client.node_status().await?.engine;
-    if engine.is_none_or(|it| it.rules < VERSION_STEPS) {
-        return Ok(());
-    }
     let (mut deployed, mut version) = (Vec::new(), 0);
     for number in 0..DEPLOYS {
         version ^= usize::from(user.chance.percent(70));

@@ -28,8 +28,6 @@ pub(super) struct Runaways {
 
 /// What went wrong, if anything. A call that fails ends the attempt.
 async fn violation(user: &User) -> Result<Option<&'static str>, CallError> {
-    // This fails while the cluster follows an older version.
-    user.client.backoffs().await?;
     let ids: Vec<_> = (0..LOOPS).map(|it| format!("forever-{it}")).collect();
     let calls: Vec<_> = ids.iter().map(|id| [id.as_str(), "200"]).collect();
     let mut answers = user.pipeline("hostile.timer", &calls).await;

@@ -57,7 +57,7 @@ pub(super) fn check(release: &Release, build: Build) -> Result<()> {
     if release.commit.starts_with(NEWEST) {
         fs::write(workspace_root().join(RECORD), old.to_record()?)?;
     }
-    compare(&old, build, release.precedes(NEWEST))
+    compare(&old, build, !release.commit.starts_with(NEWEST))
 }
 
 /// Compares with the recorded API of the newest release.

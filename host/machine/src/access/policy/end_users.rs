@@ -287,7 +287,8 @@ mod tests {
         let rules = policy(&["* write a", "jwt:* write b", "jwt:al write {subject}"]);
         assert!(may_set(&rules, "jwt:al", "a") && may_set(&rules, "jwt:al", "{subject}"));
         assert!(!may_set(&rules, "jwt:al", "b") && !may_set(&rules, "jwt:al", "al"));
-        let logged = Principal::new("jwt:al", Some(&Claims::new("{}")), 11);
+        let text = hostd_protocol::codec::encode(&"jwt:al\0{}");
+        let logged: Principal = hostd_protocol::codec::decode(&text).unwrap();
         assert_eq!(caller_of(&rules, &logged), ("jwt:al\0{}", None));
     }
 

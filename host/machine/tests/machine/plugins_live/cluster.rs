@@ -181,3 +181,9 @@ impl Cluster {
         assert_eq!(node.digest(), self.rig.digest(), "from a snapshot");
     }
 }
+
+/// A caller as nodes have logged it before cluster version 16.
+pub(crate) fn as_text(caller: &hostd_protocol::Principal) -> hostd_protocol::Principal {
+    use hostd_protocol::codec::{decode, encode};
+    decode(&encode(&caller.to_text())).unwrap()
+}

@@ -6,7 +6,7 @@ use hostd_protocol::{
     cluster_version::VERSION_TYPED_CALLERS,
 };
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, as_text};
 use crate::common::{Log, Rig, call, code, component, integer};
 
 const DAY_NS: u64 = 24 * 3_600 * 1_000_000_000;
@@ -48,11 +48,7 @@ fn call_as(identity: &str, claims: Option<&str>, line: &str) -> Command {
         principal, once, ..
     } = &mut call
     {
-        *principal = Principal::new(
-            identity,
-            claims.map(Claims::new).as_ref(),
-            VERSION_TYPED_CALLERS - 1,
-        );
+        *principal = as_text(&Principal::new(identity, claims.map(Claims::new).as_ref()));
         *once = line.rsplit(' ').next().map(|word| Once::Key(word.into()));
     }
     call
@@ -98,11 +94,7 @@ fn a_typed_caller_needs_its_version_and_is_the_same_caller_as_before() {
     let typed = |body| {
         let mut command = delivery(body);
         if let Command::Call { principal, .. } = &mut command {
-            *principal = Principal::new(
-                "webhook:stripe",
-                Some(&Claims::new(STRIPE)),
-                VERSION_TYPED_CALLERS,
-            );
+            *principal = Principal::new("webhook:stripe", Some(&Claims::new(STRIPE)));
         }
         command
     };

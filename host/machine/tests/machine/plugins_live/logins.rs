@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use hostd_machine::{Budget, Engine, Input, Position, Query, QueryTime, View, login_has_ended};
-use hostd_protocol::cluster_version::{VERSION_LOGINS, VERSION_STRICT};
+use hostd_protocol::cluster_version::{VERSION_LOGINS, VERSION_STRICT, VERSION_TYPED_CALLERS};
 use hostd_protocol::logins::UserLogins;
 use hostd_protocol::{
     Command, Once, Outcome, PluginChange, PolicyChange, Principal, RejectionCode, Reply,
 };
 
-use super::cluster::{Cluster, change};
+use super::cluster::{Cluster, as_text, change};
 use super::deploys::App;
 use super::request_ids::restored;
 use crate::common::{Log, Rig, call, call_once, code, component, integer};
@@ -44,11 +44,10 @@ fn with_token(rig: &Rig, token: &str, line: &str) -> Command {
     let login = view(rig).logins().find(token, 0).unwrap().unwrap();
     let mut command = call(line);
     if let Command::Call { principal, .. } = &mut command {
-        *principal = Principal::new(
-            &login.identity,
-            Some(&login.claims),
-            rig.machine.cluster_version(),
-        );
+        *principal = Principal::new(&login.identity, Some(&login.claims));
+        if rig.machine.cluster_version() < VERSION_TYPED_CALLERS {
+            *principal = as_text(principal);
+        }
     }
     command
 }

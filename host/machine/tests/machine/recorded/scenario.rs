@@ -702,11 +702,7 @@ fn webhooks(log: &mut Recorder) {
         } = &mut command
         {
             let claims = json!({"signature": style}).to_string();
-            *principal = Principal::new(
-                &format!("webhook:{style}"),
-                Some(&Claims::new(claims)),
-                hostd_protocol::cluster_version::VERSION_LATEST,
-            );
+            *principal = Principal::new(&format!("webhook:{style}"), Some(&Claims::new(claims)));
             *once = Some(Once::Key(blake3::hash(body.as_bytes()).to_string()));
         }
         log.one(command);

@@ -62,7 +62,7 @@ impl AppendStream {
     pub(super) async fn open(
         link: Arc<Link>,
         vote: Vote,
-        history: Option<TermHistory>,
+        history: TermHistory,
     ) -> Result<Self, PeerError> {
         let frames = link
             .open_bulk(priority::APPEND, &Opening::Append, vote.into(), history)

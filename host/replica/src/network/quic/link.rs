@@ -86,9 +86,7 @@ impl Link {
         };
         let is_bulk = matches!(
             request,
-            PeerRequest::Write { .. }
-                | PeerRequest::Writes { .. }
-                | PeerRequest::VisitorWrites { .. }
+            PeerRequest::Writes { .. }
                 | PeerRequest::ClientWrites { .. }
                 | PeerRequest::Traces(_)
                 | PeerRequest::Rows { .. }
@@ -99,19 +97,14 @@ impl Link {
             .await
     }
 
-    /// Opens a stream for entries or a snapshot. With the `history` of this node's log, the peer first compares that with its own.
+    /// Opens a stream for entries or a snapshot. The peer first compares the `history` of this node's log with its own.
     pub(super) async fn open_bulk(
         &self,
         priority: i32,
         opening: &Opening,
         vote: wire::Vote,
-        history: Option<TermHistory>,
+        history: TermHistory,
     ) -> Result<BulkStream, PeerError> {
-        let Some(history) = history else {
-            return open(&self.connection, priority, opening)
-                .await
-                .map(BulkStream);
-        };
         let mut stream = BulkStream(
             open(
                 &self.connection,

@@ -280,7 +280,7 @@ impl QuicNetwork {
 
     async fn control(
         &self,
-        request: impl FnOnce(&Link) -> ControlRequest,
+        request: ControlRequest,
         option: &RPCOption,
     ) -> Result<ControlResponse, RaftError> {
         // Votes cannot be late, so they get all the time that Raft waits.
@@ -292,10 +292,7 @@ impl QuicNetwork {
             .map_err(rpc_error)?;
         let left = deadline.saturating_duration_since(tokio::time::Instant::now());
         link.close_if_silent();
-        link.control
-            .call(request(&link), left)
-            .await
-            .map_err(rpc_error)
+        link.control.call(request, left).await.map_err(rpc_error)
     }
 
     async fn ask_for_vote(
@@ -304,15 +301,10 @@ impl QuicNetwork {
         is_pre_vote: bool,
         option: &RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RaftError> {
-        let request = request.into();
-        let message = |link: &Link| match self.history_for(link) {
-            Some(history) => ControlRequest::Candidate {
-                request,
-                is_pre_vote,
-                history,
-            },
-            None if is_pre_vote => ControlRequest::PreVote(request),
-            None => ControlRequest::Vote(request),
+        let message = ControlRequest::Candidate {
+            request: request.into(),
+            is_pre_vote,
+            history: self.history().map_err(rpc_error)?,
         };
         match self.control(message, option).await? {
             ControlResponse::Vote(response) => Ok(response.into()),
@@ -320,12 +312,9 @@ impl QuicNetwork {
         }
     }
 
-    fn history_for(&self, link: &Link) -> Option<TermHistory> {
-        self.pool
-            .service
-            .borrow()
-            .as_ref()?
-            .history_for(&link.hello)
+    fn history(&self) -> Result<TermHistory, PeerError> {
+        let history = self.pool.service()?.history();
+        history.map_err(PeerError::Unreachable)
     }
 
     /// Opens the stream for entries, unless it is open. Raft uses a client for one vote only.
@@ -334,7 +323,7 @@ impl QuicNetwork {
             return Ok(());
         }
         let link = self.link().await?;
-        let history = self.history_for(&link);
+        let history = self.history()?;
         self.append = Some(AppendStream::open(link, vote, history).await?);
         Ok(())
     }
@@ -364,7 +353,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
     ) -> Result<AppendResult<TypeConfig>, RaftError> {
         let (prev, last) = (request.prev_log_id, request.last_log_id());
         match self
-            .control(|_| ControlRequest::Heartbeat(request.into()), &option)
+            .control(ControlRequest::Heartbeat(request.into()), &option)
             .await?
         {
             ControlResponse::Heartbeat(response) => {
@@ -424,7 +413,7 @@ impl RaftNetworkV2<TypeConfig> for QuicNetwork {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RaftError> {
         match self
-            .control(|_| ControlRequest::Transfer(request.into()), &option)
+            .control(ControlRequest::Transfer(request.into()), &option)
             .await?
         {
             ControlResponse::Transfer(response) => Ok(response.map_err(Into::into)),

@@ -90,7 +90,7 @@ impl Pool {
         drop(self.member(id, node).connected_or_dialling(self));
     }
 
-    fn service(&self) -> Result<PeerService, PeerError> {
+    pub(super) fn service(&self) -> Result<PeerService, PeerError> {
         let service = self.service.borrow().clone();
         service.ok_or_else(|| unreachable("this node is stopping"))
     }

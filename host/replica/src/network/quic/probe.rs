@@ -102,7 +102,8 @@ async fn question(link: &Link, inquiry: Inquiry, within: Duration) -> Option<Ans
         stream.call(request, within).await.ok()?.ok()
     };
     let testify = async {
-        if !link.hello.can_testify() {
+        // A copy of old data must notice that its cluster still runs, with the old hostd.
+        if link.hello.is_too_old() {
             return None;
         }
         ask(PeerRequest::Testify(inquiry)).await
@@ -127,7 +128,7 @@ async fn question(link: &Link, inquiry: Inquiry, within: Duration) -> Option<Ans
     };
     match testimony {
         Some(PeerResponse::Testimony(testimony)) => answer.testimony = testimony,
-        _ if link.hello.can_testify() => return None,
+        _ if !link.hello.is_too_old() => return None,
         _ => {}
     }
     Some(answer)

@@ -161,11 +161,11 @@ async fn stream_of(
             });
             log_end("forward", ended.await);
         }
-        Opening::Snapshot | Opening::ResumableSnapshot => {
-            let resumes = matches!(opening, Opening::ResumableSnapshot);
+        Opening::Reserved(never) => match never {},
+        Opening::Snapshot => {
             tokio::select! {
                 biased;
-                ended = snapshot::receive(&service, &from, stream, resumes) => log_end("snapshot", ended),
+                ended = snapshot::receive(&service, &from, stream) => log_end("snapshot", ended),
                 never = hear_leader(&service, &from, &connection) => match never {},
             }
             // The snapshot has replaced this node's log, whose earlier terms it now takes from the leader's.

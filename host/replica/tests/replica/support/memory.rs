@@ -151,6 +151,22 @@ impl MemoryNetwork {
         let answer = service.control(&own, carry(&request)).await;
         self.back(answer).map(|response| carry(&response))
     }
+
+    async fn ask_for_vote(
+        &self,
+        request: VoteRequest<TypeConfig>,
+        is_pre_vote: bool,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let request = ControlRequest::Candidate {
+            request: request.into(),
+            is_pre_vote,
+            history: Default::default(),
+        };
+        match self.control(request).await? {
+            ControlResponse::Vote(response) => Ok(response.into()),
+            _ => Err(mismatch()),
+        }
+    }
 }
 
 fn mismatch() -> RPCError<TypeConfig> {
@@ -197,10 +213,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.control(ControlRequest::Vote(request.into())).await? {
-            ControlResponse::Vote(response) => Ok(response.into()),
-            _ => Err(mismatch()),
-        }
+        self.ask_for_vote(request, false).await
     }
 
     async fn pre_vote(
@@ -208,13 +221,7 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self
-            .control(ControlRequest::PreVote(request.into()))
-            .await?
-        {
-            ControlResponse::Vote(response) => Ok(response.into()),
-            _ => Err(mismatch()),
-        }
+        self.ask_for_vote(request, true).await
     }
 
     async fn transfer_leader(
@@ -256,9 +263,11 @@ impl RaftNetworkV2<TypeConfig> for MemoryNetwork {
         let (service, own) = self.service()?;
         let receiver = service.receive_snapshot(&own, carry(&head)).await;
         let mut receiver = self.back(receiver)?;
+        receiver.clear().await.unwrap();
         for chunk in reader {
             self.service()?;
-            receiver.chunk(chunk.unwrap()).await.unwrap();
+            let chunk = hostd_replica::inspect::compress(&chunk.unwrap()).unwrap();
+            receiver.chunk(chunk).await.unwrap();
             tokio::task::yield_now().await;
         }
         let answer = receiver.finish().await;

@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use hostd_client::{Client, PolicyChange};
-use hostd_protocol::cluster_version::VERSION_DELIVERY_IDS;
+use hostd_client::PolicyChange;
 use ring::hmac;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -36,8 +34,6 @@ pub(super) fn write_secrets(directory: &Path) -> std::io::Result<PathBuf> {
 #[derive(Default)]
 pub(super) struct Deliveries {
     ports: Local,
-    /// Whether the cluster's version tells GitHub's events apart by their ids.
-    has_ids: AtomicBool,
     /// An event's position is its id, and decides its style.
     events: Mutex<Vec<Event>>,
 }
@@ -55,15 +51,6 @@ impl Deliveries {
         Self {
             ports,
             ..Self::default()
-        }
-    }
-
-    pub(super) async fn learn_version(&self, client: &Client) {
-        if !self.has_ids.load(Ordering::Relaxed) {
-            let nodes = client.status().await.unwrap_or_default();
-            let mut engines = nodes.iter().flat_map(|node| &node.engine);
-            let has_ids = engines.any(|engine| engine.rules >= VERSION_DELIVERY_IDS);
-            self.has_ids.store(has_ids, Ordering::Relaxed);
         }
     }
 
@@ -113,7 +100,7 @@ impl Deliveries {
             let body = repeated.map_or(next, |it| it.body);
             events.push(Event {
                 body,
-                can_recur: is_github && self.has_ids.load(Ordering::Relaxed),
+                can_recur: is_github,
                 answers: Vec::new(),
             });
         } else if user.chance.percent(50) {

@@ -96,7 +96,6 @@ impl Triggers {
     }
 
     async fn operate(&self, user: &mut User) -> Result<(), CallError> {
-        self.deliveries.learn_version(&user.client).await;
         if !self.is_installed.load(Ordering::Relaxed) || user.chance.percent(20) {
             return self.activate(user).await;
         }

@@ -7,6 +7,7 @@ use serde_bytes::ByteBuf;
 
 use super::{Cluster, allow, caller, cluster, shown};
 use crate::common::{Log, Rig, call, engine, hostile};
+use crate::plugins_live::cluster::as_text;
 
 const ADA: &str = "jwt:auth0|5f";
 const CLAIMS: Option<&str> = Some(r#"{"email":"ada@example.com","roles":["staff"]}"#);
@@ -14,11 +15,7 @@ const CLAIMS: Option<&str> = Some(r#"{"email":"ada@example.com","roles":["staff"
 fn by(identity: &str, claims: Option<&str>, line: &str) -> Command {
     let mut command = call(line);
     if let Command::Call { principal, .. } = &mut command {
-        *principal = Principal::new(
-            identity,
-            claims.map(Claims::new).as_ref(),
-            VERSION_END_USERS,
-        );
+        *principal = as_text(&Principal::new(identity, claims.map(Claims::new).as_ref()));
     }
     command
 }

@@ -1,4 +1,4 @@
-//! A snapshot's stream. From cluster version 13 on, its chunks are compressed, and a copy resumes where it broke:
+//! A snapshot's stream. Its chunks are compressed, and a copy resumes where it broke:
 //!
 //! ```text
 //! leader                 member
@@ -11,8 +11,6 @@
 //!                  ←     Installing   while that makes progress
 //!                  ←     Done         also in place of any other report
 //! ```
-//!
-//! Before that version, the leader sends all chunks, and the only answer is the result.
 
 mod receive;
 mod send;

@@ -16,49 +16,31 @@ use crate::{
 /// The shortest pause between two reports about an installation.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Serves a snapshot's stream. If the sender `resumes`, it expects reports.
+/// Serves a snapshot's stream.
 pub(crate) async fn receive(
     service: &PeerService,
     from: &Hello,
     mut stream: FrameStream,
-    resumes: bool,
 ) -> Result<(), String> {
-    let installed = take(service, from, &mut stream, resumes).await;
+    let installed = take(service, from, &mut stream).await;
     if let Err(reason) = &installed {
         tracing::warn!(reason, "cannot install a snapshot");
     }
-    if resumes {
-        stream.write(&SnapshotReport::Done(installed)).await?;
-    } else {
-        stream.write(&installed).await?;
-    }
+    stream.write(&SnapshotReport::Done(installed)).await?;
     // The other side may have closed the stream already.
     drop(stream.send.finish());
     drop(stream.send.stopped().await);
     Ok(())
 }
 
-async fn take(
-    service: &PeerService,
-    from: &Hello,
-    stream: &mut FrameStream,
-    resumes: bool,
-) -> SnapshotResult {
+async fn take(service: &PeerService, from: &Hello, stream: &mut FrameStream) -> SnapshotResult {
     let head: SnapshotHead = stream.read().await?;
     if head.group != GROUP {
         return Err(format!("this node has no group {}", head.group));
     }
-    if !resumes {
-        let mut receiver = service.receive_snapshot(from, head).await?;
-        while let SnapshotPart::Chunk(chunk) = read(stream, &mut receiver).await? {
-            receiver.chunk(chunk).await?;
-        }
-        return receiver.finish().await;
-    }
     let vote = Vote::from(head.vote);
     let index = head.last_log_id().as_ref().map_or(0, LogId::index);
-    let mut receiver = service.resume_snapshot(from, head).await?;
-    receiver.is_compressed = true;
+    let mut receiver = service.receive_snapshot(from, head).await?;
     loop {
         let Some(prefix) = receiver.prefix() else {
             return receiver.finish().await;

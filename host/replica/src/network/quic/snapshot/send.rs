@@ -64,7 +64,6 @@ struct Transfer {
     index: u64,
     head: SnapshotHead,
     window: Window,
-    resumes: bool,
     step_max: Duration,
     /// When the member last reported progress; `None` before its first report.
     progressed: Option<Instant>,
@@ -81,19 +80,16 @@ pub(crate) async fn send<F: Future<Output = Result<Arc<Link>, PeerError>>>(
     head: SnapshotHead,
     reader: Box<SnapshotReader>,
 ) -> Result<wire::Vote, PeerError> {
-    let (mode, resumes) = service
-        .snapshot_settings()
-        .map_err(PeerError::Unreachable)?;
-    let chunks = reader.map(move |chunk| match chunk {
-        Ok(chunk) if resumes => compress(&chunk).map_err(|error| error.to_string()),
-        other => other.map_err(|fault| fault.to_string()),
+    let mode = service.snapshot_mode().map_err(PeerError::Unreachable)?;
+    let chunks = reader.map(|chunk| {
+        let chunk = chunk.map_err(|fault| fault.to_string())?;
+        compress(&chunk).map_err(|error| error.to_string())
     });
     let mut transfer = Transfer {
         node,
         index: head.last_log_id().as_ref().map_or(0, LogId::index),
         head,
         window: Window::new(Box::new(chunks), mode),
-        resumes,
         step_max: STALL_MAX,
         progressed: None,
         news: Periodic::new(),
@@ -128,20 +124,18 @@ impl Transfer {
     /// Sends the chunks that the member lacks, on a new stream. The error is an end before the last chunk's answer.
     async fn attempt(&mut self, service: &PeerService, link: &Link) -> Result<End, End> {
         self.keep_log(service)?;
-        let opening = if self.resumes {
-            Opening::ResumableSnapshot
-        } else {
-            Opening::Snapshot
-        };
-        let history = service.history_for(&link.hello);
+        let history = service.history().map_err(PeerError::Unreachable)?;
         let mut stream = link
-            .open_bulk(priority::SNAPSHOT, &opening, self.head.vote, history)
+            .open_bulk(
+                priority::SNAPSHOT,
+                &Opening::Snapshot,
+                self.head.vote,
+                history,
+            )
             .await?;
         let stream = &mut stream.0;
         step(self.step_max, stream.write(&self.head)).await??;
-        if self.resumes {
-            self.find_start(stream).await?;
-        }
+        self.find_start(stream).await?;
         while let Some(chunk) = self
             .window
             .next()
@@ -156,9 +150,6 @@ impl Transfer {
             {
                 // The other side may have sent the reason why it stopped reading.
                 return self.result(stream).await;
-            }
-            if !self.resumes {
-                self.window.confirm(u64::MAX);
             }
             while self.window.is_full() {
                 self.report(stream).await?;
@@ -214,10 +205,6 @@ impl Transfer {
     }
 
     async fn result(&mut self, stream: &mut FrameStream) -> Result<End, End> {
-        if !self.resumes {
-            // The member reports no progress, so it has time as long as its connection lives.
-            return Ok(stream.read::<SnapshotResult>().await?.into());
-        }
         loop {
             self.report(stream).await?;
         }
