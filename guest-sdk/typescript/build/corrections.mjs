@@ -27,24 +27,6 @@ export function ropesEqualStrings(engine) {
 }
 
 /**
- * The hash of a rope differs from that of an equal string, so a `Map` or `Set` takes them for two keys. `map_hash_key` mixes the
- * tag into it, and `hash_string_rope` the length of each part instead of the whole length. Both kinds begin with their length.
- *
- * @param {Module} engine
- */
-export function ropesHashAsStrings(engine) {
-  const ofRope = findOne(engine.functions, `(local.set $tag ${tag.rope}) (local.set $hash (call $hash_string_rope $key 0))`);
-  const ofString = findOne([ofRope.func], `(local.set $tag ${tag.string}) (call $hash_string (i32.wrap_i64 $key) 0)`, ofRope.names);
-  const { hash_string, hash_string_rope } = ofString.names;
-  const ofPart = findOne([engine.at(hash_string_rope)], `(call ${hash_string} $part $hash)`);
-  const { factor } = findOne([engine.at(hash_string)], "(i32.xor $hash (i32.mul $length (i32.const $factor)))").names;
-  // Mixing a length in a second time takes it out again. Its highest bit means wide characters.
-  const mix = (/** @type {string} */ address) => `(i32.xor (i32.mul (i32.and (i32.load ${address}) 0x7fffffff) ${factor}))`;
-  replace([ofPart], `(call ${hash_string} $part $hash) ${mix("$part")}`);
-  replace([ofRope], `(local.set $tag ${tag.string}) (local.set $hash (call $hash_string_rope $key 0) ${mix("(i32.wrap_i64 $key)")})`);
-}
-
-/**
  * For `<` with a bigint, `js_relational_slow` parses a string exactly, but rounds a rope to a float.
  *
  * @param {Module} engine

@@ -5,6 +5,7 @@ import process from "node:process";
 
 import { addShortArenas, fillArenas, fillHoles, makeImmortal } from "./heap.mjs";
 import { hashesWhileLoading } from "./imports.mjs";
+import { fixedRandom } from "./layout.mjs";
 import { BuildError } from "./tools.mjs";
 
 const PAGE_BYTES = 4 << 10;
@@ -54,7 +55,7 @@ export class Engine {
    * @param {Uint8Array} glueBinary
    */
   constructor(engineBinary, glueBinary) {
-    // The time is 0 and the seed of hashes is fixed, so that the same sources make the same plugin.
+    // The time is 0, so that the same sources make the same plugin.
     /** @type {(clock: number, precision: bigint, at: number) => number} */
     const clock = (_clock, _precision, at) => (this.#onUse("clock"), this.memory.fill(0, at, at + 8), 0);
     const poll = () => {
@@ -62,7 +63,7 @@ export class Engine {
       throw new BuildError("the plugin does not finish loading; look for an endless loop at the top level of a module");
     };
     /** @type {Record<string, unknown>} */
-    const imports = { clock_time_get: clock, host_interrupt: poll };
+    const imports = { clock_time_get: clock, host_interrupt: poll, random_get: fixedRandom(this) };
     const engine = /** @type {Exports} */ (instantiate(engineBinary, (_, name) => imports[name] ?? (() => 0)));
     this.#engine = engine;
     const host = this.#host();

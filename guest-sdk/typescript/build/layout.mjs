@@ -1,10 +1,25 @@
 // The layout of the engine's memory, which the patches, heap.mjs and the glue rely on. Its numbers are in glue/layout.json.
 
 import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
 import { createRequire } from "node:module";
 
 /** @type {typeof import("../glue/layout.json")} */
 export const LAYOUT = createRequire(import.meta.url)("../glue/layout.json");
+
+/**
+ * The random bytes from which the engine takes the keys of its hashes. They are fixed, so that the same sources make the same plugin.
+ * With a key of zeros, all short strings would have one hash. Only the third word is 0: the glue finds properties without that seed.
+ */
+const HASH_KEYS = createHash("sha512").update("hostd").digest().fill(0, 16, 24);
+
+/**
+ * WASI's `random_get` for an engine.
+ *
+ * @param {{ memory: Buffer }} engine
+ * @returns {(at: number, size: number) => number}
+ */
+export const fixedRandom = (engine) => (at, size) => (engine.memory.fill(HASH_KEYS, at, at + size), 0);
 
 /** An engine with nothing but its own globals, which can reach nothing outside. */
 export class BareEngine {
@@ -15,7 +30,9 @@ export class BareEngine {
    * @param {Record<string, () => number>} provided Its other imports return 0.
    */
   constructor(module, provided = {}) {
-    const functions = new Proxy({}, { get: (_, name) => provided[String(name)] ?? (() => 0) });
+    /** @type {Record<string, unknown>} */
+    const imports = { random_get: fixedRandom(this), ...provided };
+    const functions = new Proxy({}, { get: (_, name) => imports[String(name)] ?? (() => 0) });
     this.#exports = new WebAssembly.Instance(module, new Proxy({}, { get: () => functions })).exports;
     this.call("_initialize");
     this.call("qjs_init");
@@ -160,7 +177,8 @@ function checkObjects(engine) {
   const bucket = Math.imul(word(firstProperty + 4 * 8 + 4), shape.hashFactor) >>> Math.clz32(word(ofShape(shape.hashMask)));
   check("shape.hashFactor", word(firstProperty - 4 * (bucket + 1)), 5);
 
-  check("shape.isShared", engine.memory[ofShape(shape.isShared)], 1);
+  // The other bits of this word are the seed of the shape's hash table.
+  check("shape.isShared", word(ofShape(shape.isShared)), 1);
   check("object.weakReferences", word(at + object.weakReferences), 0);
   const flags = engine.memory[at + object.flags];
   engine.evaluate("delete sample.b; globalThis.weak = new WeakRef(sample); Object.preventExtensions(sample)");

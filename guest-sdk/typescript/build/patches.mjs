@@ -15,7 +15,6 @@ import { Module } from "./wasm.mjs";
 /** In this order, because a pass finds its place by the code that those before it have left. */
 const PASSES = [
   corrections.ropesEqualStrings,
-  corrections.ropesHashAsStrings,
   corrections.ropesCompareWithBigInts,
   corrections.negativeBigIntsCompareWithNumbers,
   corrections.sparseArraysLoseAllItems,
