@@ -67,15 +67,9 @@ fn build(out: &Path) -> Result<String> {
 }
 
 fn build_crates(crates: &[PathBuf], out: &Path) -> Result<String> {
-    let toolchain = hostd_plugin_build::find(ROOT)?;
-    // Cargo hides a build script's standard error.
-    if let Some(warning) = toolchain.warning(Path::new(ROOT)) {
-        println!("cargo::warning={warning}");
-    }
     let options = Options {
         // The outer cargo has locked its own target directory, and the sources may be read-only.
         target_dir: Some(out.join("guest")),
-        toolchain: Some(toolchain),
         ..Options::default()
     };
     let mut list = String::new();

@@ -60,8 +60,7 @@ struct Said {
 impl Author {
     fn new() -> Self {
         let place = TempDir::new().unwrap();
-        // The directory in which other tests build plugins. If the toolchain has to compile the standard library, it is
-        // there already.
+        // The directory in which other tests build plugins, so the dependencies are compiled already.
         let guest = Path::new(env!("CARGO_TARGET_TMPDIR")).join("../guest");
         std::fs::create_dir_all(&guest).unwrap();
         std::fs::create_dir_all(Self::target()).unwrap();

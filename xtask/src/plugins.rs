@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
 use cluster_tests::{target_directory, workspace_root};
-use hostd_plugin_build::{Language, Options as BuildOptions, Toolchain};
+use hostd_plugin_build::{Language, Options as BuildOptions};
 
 /// `cargo xtask plugins`
 #[derive(clap::Args)]
@@ -56,11 +56,10 @@ fn twin(name: &str) -> Option<(Language, PathBuf)> {
 }
 
 /// Builds some plugins by name, and prints nothing unless that fails.
-pub(crate) fn build_quietly(names: &[&str], toolchain: &Toolchain) -> Result<()> {
+pub(crate) fn build_quietly(names: &[&str]) -> Result<()> {
     for name in names {
         let options = BuildOptions {
             package: Some((*name).into()),
-            toolchain: Some(toolchain.clone()),
             ..BuildOptions::default()
         };
         let plugin = hostd_plugin_build::build(workspace_root(), &options)?;
@@ -92,18 +91,8 @@ pub(crate) fn build_all() -> Result<()> {
 }
 
 fn build(crates: &[PathBuf]) -> Result<()> {
-    // Plugins in Go and TypeScript need no toolchain for Rust.
-    if crates.is_empty() {
-        return Ok(());
-    }
-    let toolchain = hostd_plugin_build::install(workspace_root())?;
-    eprintln!("plugins are built with {toolchain}");
-    if toolchain == Toolchain::Debian {
-        eprintln!("(the first build takes a minute or two longer: it compiles std)");
-    }
     for directory in crates {
         let options = BuildOptions {
-            toolchain: Some(toolchain.clone()),
             verbose: true,
             ..BuildOptions::default()
         };

@@ -10,12 +10,7 @@ fn main() -> anyhow::Result<()> {
     for directory in std::env::args().skip(1) {
         let plugin = build(&directory, &options)?;
         let file = plugin.write("target/plugins")?;
-        println!(
-            "{}  {} bytes, built with {}",
-            file.display(),
-            plugin.component.len(),
-            plugin.toolchain
-        );
+        println!("{}  {} bytes", file.display(), plugin.component.len());
     }
     Ok(())
 }

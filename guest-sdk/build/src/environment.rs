@@ -8,7 +8,7 @@
 //! overrides it, and only if the user has not asked for that compiler by name.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 /// `CARGO_…` variables that are the user's own settings for the network and for the place of crates.
@@ -41,7 +41,7 @@ const REMOVED: [&str; 15] = [
 ];
 
 /// rustup prefers this variable to a toolchain file, and sets it for each program that it starts.
-pub(crate) const TOOLCHAIN: &str = "RUSTUP_TOOLCHAIN";
+const TOOLCHAIN: &str = "RUSTUP_TOOLCHAIN";
 
 /// Whether a variable belongs to an outer build.
 fn is_removed(name: &str) -> bool {
@@ -62,12 +62,12 @@ pub(crate) fn named_toolchain() -> Option<String> {
     name.filter(|name| is_named && !name.is_empty())
 }
 
-/// The file from which rustup takes the toolchain for a directory.
-pub(crate) fn toolchain_file(directory: &Path) -> Option<PathBuf> {
-    let directory = directory.canonicalize().ok()?;
+/// Whether rustup takes the toolchain for a directory from a file.
+fn has_toolchain_file(directory: &Path) -> bool {
+    let directory = directory.canonicalize().unwrap_or_default();
     (directory.ancestors())
         .flat_map(|above| ["rust-toolchain", "rust-toolchain.toml"].map(|name| above.join(name)))
-        .find(|file| file.is_file())
+        .any(|file| file.is_file())
 }
 
 /// A command that runs in `directory`, without the variables that an outer build has set.
@@ -79,7 +79,7 @@ pub(crate) fn clean_command(program: impl Into<OsString>, directory: &Path) -> C
             command.env_remove(name);
         }
     }
-    if named_toolchain().is_none() && toolchain_file(directory).is_some() {
+    if named_toolchain().is_none() && has_toolchain_file(directory) {
         command.env_remove(TOOLCHAIN);
     }
     command

@@ -1,4 +1,4 @@
-//! Builds a Rust crate into a hostd plugin: finds a toolchain that can make WebAssembly, runs
+//! Builds a Rust crate into a hostd plugin: adds the target for WebAssembly, runs
 //! cargo, and turns the module into a component. [`Language`] builds plugins in Go and TypeScript too.
 //!
 //! ```no_run
@@ -40,7 +40,7 @@ pub use component::componentize;
 pub use inputs::Inputs;
 pub use language::{Language, NoManifest};
 pub use place::{from_here, place_of_sql};
-pub use toolchain::{Toolchain, find, install};
+pub use toolchain::ensure_target;
 pub use typescript::npm_workspace;
 
 /// The Rust target that plugins are built for.
@@ -63,8 +63,6 @@ pub struct Options {
     /// Use exactly the versions of `Cargo.lock`, if there is one, and fail if the file would have
     /// to change. Without this, dependencies that were added since are accepted.
     pub locked: bool,
-    /// The toolchain to use, instead of looking for one.
-    pub toolchain: Option<Toolchain>,
 }
 
 impl Default for Options {
@@ -76,7 +74,6 @@ impl Default for Options {
             keep_names: false,
             verbose: false,
             locked: true,
-            toolchain: None,
         }
     }
 }
@@ -88,8 +85,6 @@ pub struct Plugin {
     pub name: String,
     /// The component.
     pub component: Vec<u8>,
-    /// The toolchain that has built it.
-    pub toolchain: Toolchain,
     /// The default directory for the workspace's plugins: `plugins` in its target directory.
     pub directory: PathBuf,
 }
@@ -101,18 +96,15 @@ pub struct Plugin {
 /// `.cargo/config.toml` apply; `RUSTFLAGS` does not.
 pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin> {
     let manifest_dir = manifest_dir.as_ref();
-    let toolchain = match &options.toolchain {
-        Some(toolchain) => toolchain.clone(),
-        None => find(manifest_dir)?,
-    };
-    let package = cargo::locate(&toolchain, manifest_dir, options)?;
+    ensure_target(manifest_dir)?;
+    let package = cargo::locate(manifest_dir, options)?;
     let steps = steps::read(package.directory(), Language::Rust)?;
-    let (module, lines) = cargo::compile(&toolchain, &package, &steps, options)
-        .map_err(|error| advice::add(error, Failure::Compiler, &toolchain, &package))?;
+    let (module, lines) = cargo::compile(&package, &steps, options)
+        .map_err(|error| advice::add(error, Failure::Compiler, &package))?;
     let mut component = componentize(&module)
         .map_err(|error| {
             if error.is::<component::NeedsJavaScript>() {
-                advice::add(error, Failure::JavaScript, &toolchain, &package)
+                advice::add(error, Failure::JavaScript, &package)
             } else {
                 error
             }
@@ -123,14 +115,13 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
     Ok(Plugin {
         name: package.name,
         component,
-        toolchain,
         directory: package.plugins_dir,
     })
 }
 
-/// The [`Plugin::directory`] of a crate, without building it or installing a toolchain.
+/// The [`Plugin::directory`] of a crate, without building it or adding the target.
 pub fn plugins_directory(manifest_dir: &Path) -> Result<PathBuf> {
-    Ok(cargo::locate(&Toolchain::Rustup, manifest_dir, &Options::default())?.plugins_dir)
+    Ok(cargo::locate(manifest_dir, &Options::default())?.plugins_dir)
 }
 
 impl Plugin {
@@ -202,7 +193,6 @@ mod tests {
         let plugin = |component: &[u8]| Plugin {
             name: "ticket".into(),
             component: component.to_vec(),
-            toolchain: Toolchain::Rustup,
             directory: PathBuf::new(),
         };
         let target = directory.path().join("plugins");

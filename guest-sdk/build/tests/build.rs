@@ -24,8 +24,7 @@ fn crate_with(source: &str) -> tempfile::TempDir {
 fn build_crate(source: &str) -> anyhow::Result<Plugin> {
     let directory = crate_with(source);
     let options = Options {
-        // The directory in which other tests build plugins. If the toolchain has to compile the
-        // standard library, it is there already.
+        // The directory in which other tests build plugins, so the dependencies are compiled already.
         target_dir: Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join("../guest")),
         ..Options::default()
     };

@@ -38,23 +38,20 @@ pub(super) fn build(directory: &Path, options: Options) -> Result<Built, Exit> {
         ));
     }
     let failed = |error| Exit::Build(format!("{error:#}").trim().to_owned());
-    let mut options = Options {
+    let options = Options {
         verbose: true,
         // As with `cargo build`, a dependency that the author has just added gets into Cargo.lock.
         locked: false,
         ..options
     };
+    output::note(&format!("building the plugin in {language}"));
     if language != Language::Rust {
-        output::note(&format!("building the plugin in {language}"));
         let component = language.build(directory, &options).map_err(failed)?;
         return Ok(Built {
             component,
             file: None,
         });
     }
-    let toolchain = hostd_plugin_build::find(directory).map_err(failed)?;
-    output::note(&format!("building with {toolchain}"));
-    options.toolchain = Some(toolchain);
     let plugin = hostd_plugin_build::build(directory, &options).map_err(failed)?;
     Ok(Built {
         file: Some(plugin.directory.join(plugin.name).with_extension("wasm")),

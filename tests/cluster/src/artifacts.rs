@@ -105,7 +105,6 @@ impl Artifacts {
         if !built.contains(name) {
             let options = Options {
                 package: Some(name.into()),
-                toolchain: Some(hostd_plugin_build::install(workspace_root())?),
                 ..Options::default()
             };
             hostd_plugin_build::build(workspace_root(), &options)?.write(&self.plugins)?;

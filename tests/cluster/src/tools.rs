@@ -38,9 +38,6 @@ tools! {
         "apt-get install clang-19 lld-19 wasi-libc";
     CLIPPY: "clippy", "cargo clippy --version", "rustup component add clippy";
     CURL: "curl", "command -v curl", "apt-get install curl";
-    DEBIAN_RUST: "Debian's Rust compiler",
-        "test -x /usr/bin/cargo && test -d /usr/lib/rustlib/src/rust && command -v wasm-ld-19",
-        "apt-get install rustc-web cargo-web rust-web-src lld-19";
     DPKG: "dpkg-deb", "command -v dpkg-deb", "apt-get install dpkg";
     GO: "Go 1.27 or later", "go list uuid", "see https://go.dev/dl";
     HAPROXY: "haproxy", "PATH=$PATH:/usr/sbin; command -v haproxy", "apt-get install haproxy";

@@ -97,14 +97,6 @@ pub(super) fn readme() -> Result<()> {
     NewUser::new()?.follow_readme()
 }
 
-/// Builds the standard plugins as on a machine where rustup cannot add the target.
-pub(super) fn plugins_with_debian() -> Result<()> {
-    let target = tempfile::Builder::new().prefix("hostd-debian-").tempdir()?;
-    let mut xtask = Command::new(std::env::current_exe()?);
-    xtask.arg("plugins").env("HOSTD_PLUGIN_TOOLCHAIN", "debian");
-    passes(xtask.env("CARGO_TARGET_DIR", target.path())).map(drop)
-}
-
 /// Runs `cargo test` in a new clone.
 pub(super) fn cargo_test() -> Result<()> {
     let user = NewUser::new()?;

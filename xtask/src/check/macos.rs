@@ -6,7 +6,6 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{skip, target_directory, workspace_root};
-use hostd_plugin_build::Toolchain;
 
 use super::Outcome;
 use super::steps::passes;
@@ -51,12 +50,13 @@ const NAMES: &[&str] = &[
 
 /// Type-checks both programs for macOS. Nothing is linked or run.
 pub(super) fn check() -> Result<Outcome> {
-    let Some(mut cargo) = cargo_check()? else {
+    if !has_target()? {
         skip(&format!(
             "Rust's library for macOS is missing: rustup target add {TARGET}"
         ));
         return Ok(Outcome::Skipped);
-    };
+    }
+    let mut cargo = run::cargo(&["check"]);
     cargo.args(["--locked", "--keep-going", "--target", TARGET]);
     cargo.args(["-p", "hostd", "-p", "hostctl", "--target-dir"]);
     cargo.arg(target_directory().join("macos"));
@@ -67,20 +67,12 @@ pub(super) fn check() -> Result<Outcome> {
     passes(&mut cargo)
 }
 
-/// `cargo check` of a toolchain that has the standard library for macOS, or can compile it.
-fn cargo_check() -> Result<Option<Command>> {
+/// Whether the toolchain has the standard library for macOS.
+fn has_target() -> Result<bool> {
     let libraries = Command::new("rustc")
         .args(["--print", "target-libdir", "--target", TARGET])
         .output()?;
-    if Path::new(String::from_utf8(libraries.stdout)?.trim()).is_dir() {
-        return Ok(Some(run::cargo(&["check"])));
-    }
-    let Ok(debian @ Toolchain::Debian) = hostd_plugin_build::find(workspace_root()) else {
-        return Ok(None);
-    };
-    let mut cargo = debian.cargo(workspace_root());
-    cargo.args(["check", "-Zbuild-std"]);
-    Ok(Some(cargo))
+    Ok(Path::new(String::from_utf8(libraries.stdout)?.trim()).is_dir())
 }
 
 /// Fails if product code outside of [`SYSTEM`] has one of [`NAMES`]. It compiles nothing.

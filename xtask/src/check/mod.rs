@@ -175,5 +175,5 @@ fn run_steps(
 
 /// Whether a variable can make a check test other code, or more or less than usual.
 fn changes_checks(variable: &str) -> bool {
-    variable.starts_with("HOSTD_") && ![OPTIMISED, "HOSTD_PLUGIN_TOOLCHAIN"].contains(&variable)
+    variable.starts_with("HOSTD_") && variable != OPTIMISED
 }

@@ -49,7 +49,7 @@ pub(super) const LONG: &[&Step] = &[
 ];
 
 /// The checks that compile everything anew. Only `cargo xtask test --all` runs them, as CI does each night.
-pub(super) const NIGHTLY: &[&Step] = &[&README, &DEBIAN, &CARGO_TEST, &INSTALL, &MACOS];
+pub(super) const NIGHTLY: &[&Step] = &[&README, &CARGO_TEST, &INSTALL, &MACOS];
 
 /// The steps of all suites.
 pub(super) fn all() -> impl Iterator<Item = &'static Step> {
@@ -417,19 +417,6 @@ const README: Step = Step {
     run: |_, _| {
         with(Tool::GO, || {
             with(Tool::NODE, || passed(first_run::readme()))
-        })
-    },
-};
-
-const DEBIAN: Step = Step {
-    name: "debian",
-    what: "Debian's older compiler builds the standard plugins",
-    lane: Lane::Computing,
-    seconds: 300,
-    targets: &[],
-    run: |_, _| {
-        with(Tool::DEBIAN_RUST, || {
-            passed(first_run::plugins_with_debian())
         })
     },
 };

@@ -61,12 +61,11 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     }
     let narrator = Narrator::new(7);
     narrator.step("Building hostd and the plugins");
-    // First, so that a missing toolchain does not show only after minutes.
-    let toolchain = hostd_plugin_build::install(workspace_root())?;
-    narrator.say(&format!("Plugins are built with {toolchain}."));
+    // First, so that a missing target does not show only after minutes.
+    hostd_plugin_build::ensure_target(workspace_root())?;
     let names = [options.plugins(), &[UPGRADE]].concat();
     // One core is idle while the other compiles the largest crates.
-    let plugins = std::thread::spawn(move || plugins::build_quietly(&names, &toolchain));
+    let plugins = std::thread::spawn(move || plugins::build_quietly(&names));
     // Only a user calls hostctl, as the README does next.
     if let Some(cargo) = Build::Unoptimised.only_programs() {
         compile::run(cargo)?;

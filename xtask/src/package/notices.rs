@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use cluster_tests::workspace_root;
-use hostd_plugin_build::{TARGET, Toolchain};
+use hostd_plugin_build::TARGET;
 use serde_json::Value;
 
 use super::PLUGINS;
@@ -57,12 +57,7 @@ pub(super) fn write(directory: &Path) -> Result<()> {
 fn std_files() -> Result<Vec<PathBuf>> {
     let sysroot = run::output(Command::new("rustc").args(["--print", "sysroot"]))?;
     let documents = Path::new(sysroot.trim()).join("share/doc/rust");
-    let mut files = STD_FILES.map(|file| documents.join(file)).to_vec();
-    if hostd_plugin_build::find(workspace_root())? == Toolchain::Debian {
-        // The plugins then have another version of the library than the programs.
-        files.push("/usr/share/doc/rust-web-src/copyright".into());
-    }
-    Ok(files)
+    Ok(STD_FILES.map(|file| documents.join(file)).to_vec())
 }
 
 /// Cargo's metadata of each crate. Macros and build scripts are not linked.

@@ -1,7 +1,8 @@
 //! Says what to change in `Cargo.toml` when a dependency takes WebAssembly for a browser.
 
 use super::Package;
-use crate::{TARGET, Toolchain};
+use crate::TARGET;
+use crate::environment::clean_command;
 
 const UUID: &str = "in Cargo.toml, write uuid = { version = \"1\", features = [\"v4\", \"v7\", \"rng-getrandom\"] }, \
                     without the feature \"js\"";
@@ -24,13 +25,8 @@ pub(crate) enum Failure {
 }
 
 /// Adds a line to the error for each dependency that needs a change.
-pub(crate) fn add(
-    error: anyhow::Error,
-    failure: Failure,
-    toolchain: &Toolchain,
-    package: &Package,
-) -> anyhow::Error {
-    let mut command = toolchain.cargo(&package.workspace);
+pub(crate) fn add(error: anyhow::Error, failure: Failure, package: &Package) -> anyhow::Error {
+    let mut command = clean_command("cargo", &package.workspace);
     command
         .args(["tree", "--frozen", "--package", &package.id])
         .args(["--target", TARGET, "--edges", "normal,no-proc-macro"])

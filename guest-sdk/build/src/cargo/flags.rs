@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use toml::{Table, Value};
 
-use crate::{TARGET, Toolchain};
+use crate::TARGET;
 
 /// What `cfg(…)` in the name of a `[target]` table can ask about [`TARGET`].
 const TARGET_CFG: [&str; 9] = [
@@ -28,13 +28,11 @@ const TARGET_CFG: [&str; 9] = [
 const NATIVE: [&str; 3] = ["link", "target-cpu", "target-feature"];
 
 /// The flags for the crate in `directory`.
-pub(super) fn of(toolchain: &Toolchain, directory: &Path) -> Result<Vec<String>> {
+pub(super) fn of(directory: &Path) -> Result<Vec<String>> {
     let [home, _] = homes();
     let own = own(&configurations(directory, &homes())?);
 
-    let mut flags: Vec<String> = (toolchain.rust_flags().iter())
-        .map(|flag| (*flag).to_owned())
-        .collect();
+    let mut flags = Vec::new();
     // Replaces directory names in panic messages, so that the component is the same on every machine.
     if let Some(home) = home.as_deref().and_then(Path::to_str) {
         flags.push(format!("--remap-path-prefix={home}=cargo"));
@@ -176,7 +174,7 @@ mod tests {
             let text = format!("[target.{TARGET}]\nrustflags = ['{flag}']");
             std::fs::write(directory.join(".cargo/config.toml"), text).unwrap();
         }
-        let flags = of(&Toolchain::Rustup, &inner).unwrap().join(" ");
+        let flags = of(&inner).unwrap().join(" ");
         assert!(
             flags.ends_with(&format!("--cfg=outer {backend}")),
             "{flags}"

@@ -6,14 +6,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use serde_json::Value;
 
-use crate::{Inputs, Options, TARGET, Toolchain};
+use crate::environment::clean_command;
+use crate::{Inputs, Options, TARGET};
 
 pub(crate) fn add(inputs: &mut Inputs, directory: &Path, options: &Options) -> Result<()> {
-    let toolchain = options
-        .toolchain
-        .clone()
-        .map_or_else(|| crate::find(directory), Ok)?;
-    let packages = add_path_dependencies(inputs, &toolchain, directory)?;
+    crate::ensure_target(directory)?;
+    let packages = add_path_dependencies(inputs, directory)?;
     let library = items(&packages[0]["targets"])
         .find(|target| items(&target["crate_types"]).any(|kind| kind != "bin"))
         .and_then(|target| target["name"].as_str())
@@ -21,7 +19,7 @@ pub(crate) fn add(inputs: &mut Inputs, directory: &Path, options: &Options) -> R
 
     // Cargo writes this file after each build that succeeds. It covers path dependencies, `include_bytes!` and what
     // build scripts declare: https://doc.rust-lang.org/cargo/reference/build-cache.html#dep-info-files
-    let target_dir = super::locate(&toolchain, directory, options)?.target_dir;
+    let target_dir = super::locate(directory, options)?.target_dir;
     let profile = if options.release { "release" } else { "debug" };
     let file = target_dir.join(format!(
         "{TARGET}/{profile}/{}.d",
@@ -40,11 +38,7 @@ pub(crate) fn add(inputs: &mut Inputs, directory: &Path, options: &Options) -> R
 }
 
 /// Returns the metadata of the package in `directory`, followed by those of its path dependencies.
-fn add_path_dependencies(
-    inputs: &mut Inputs,
-    toolchain: &Toolchain,
-    directory: &Path,
-) -> Result<Vec<Value>> {
+fn add_path_dependencies(inputs: &mut Inputs, directory: &Path) -> Result<Vec<Value>> {
     let (mut known, mut used) = (Vec::new(), Vec::new());
     let mut pending = vec![directory.to_owned()];
     while let Some(directory) = pending.pop() {
@@ -58,7 +52,7 @@ fn add_path_dependencies(
         }
         if !known.iter().any(is_it) {
             // Without `--no-deps`, cargo would download the dependencies of tests.
-            let mut cargo = toolchain.cargo(&directory);
+            let mut cargo = clean_command("cargo", &directory);
             cargo.args(["metadata", "--no-deps", "--format-version", "1"]);
             let metadata: Value =
                 serde_json::from_slice(&cargo.output()?.stdout).unwrap_or_default();

@@ -15,9 +15,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, anyhow, bail};
 use serde_json::Value;
 
+use crate::environment::clean_command;
 use crate::source_lines::SourceLines;
 use crate::steps::{self, StepFiles};
-use crate::{Options, TARGET, Toolchain};
+use crate::{Options, TARGET};
 
 /// A package that can be built.
 pub(crate) struct Package {
@@ -49,7 +50,7 @@ const PROFILE: [(&str, &str); 8] = [
     ("DEBUG", "false"),
     ("INCREMENTAL", "false"),
     ("PANIC", "abort"),
-    // It has no effect here, but with another value cargo compiles everything anew, also the standard library.
+    // It has no effect here, but with another value cargo compiles everything anew.
     ("SPLIT_DEBUGINFO", "off"),
     ("STRIP", "symbols"),
 ];
@@ -67,8 +68,8 @@ impl Package {
     }
 
     /// A cargo command that works on the results in [`Package::target_dir`].
-    fn cargo(&self, toolchain: &Toolchain, subcommand: &str) -> Command {
-        let mut command = toolchain.cargo(&self.workspace);
+    fn cargo(&self, subcommand: &str) -> Command {
+        let mut command = clean_command("cargo", &self.workspace);
         command
             .args([subcommand, "--target", TARGET])
             .arg("--target-dir")
@@ -80,12 +81,8 @@ impl Package {
 }
 
 /// Asks cargo for the package and its directories.
-pub(crate) fn locate(
-    toolchain: &Toolchain,
-    manifest_dir: &Path,
-    options: &Options,
-) -> Result<Package> {
-    let mut command = toolchain.cargo(manifest_dir);
+pub(crate) fn locate(manifest_dir: &Path, options: &Options) -> Result<Package> {
+    let mut command = clean_command("cargo", manifest_dir);
     command.args(["metadata", "--no-deps", "--format-version", "1"]);
     let output = command.output().context("cargo does not start")?;
     if !output.status.success() {
@@ -159,17 +156,15 @@ pub(crate) fn locate(
 
 /// Compiles the package. Returns the module, and the lines of its code.
 pub(crate) fn compile(
-    toolchain: &Toolchain,
     package: &Package,
     steps: &[StepFiles],
     options: &Options,
 ) -> Result<(Vec<u8>, SourceLines)> {
-    toolchain.fetch(&package.manifest);
     // Held until the module is read, because another build may write a module to the same path.
-    let _turn = turn::take(toolchain, package, options)?;
-    let file = rustc(toolchain, package, steps, options)?;
+    let _turn = turn::take(package, options)?;
+    let file = rustc(package, steps, options)?;
     let directory = package.directory();
-    if let Some(warning) = overflow::warning(toolchain, package)? {
+    if let Some(warning) = overflow::warning(package)? {
         eprintln!("warning: {warning}");
     }
     if let Some(warning) = package.logging_warning {
@@ -181,16 +176,11 @@ pub(crate) fn compile(
 }
 
 /// Runs `cargo rustc` and returns the module's file.
-fn rustc(
-    toolchain: &Toolchain,
-    package: &Package,
-    steps: &[StepFiles],
-    options: &Options,
-) -> Result<PathBuf> {
+fn rustc(package: &Package, steps: &[StepFiles], options: &Options) -> Result<PathBuf> {
     let code: Vec<_> = steps::code_of(steps).map(|it| it.0).collect();
     let sources = package.manifest.with_file_name("src");
     defaults::compile(&sources, options.verbose, |flags, verbose| {
-        let mut command = rustc_command(toolchain, package, options)?;
+        let mut command = rustc_command(package, options)?;
         // These flags are for the plugin's crate alone, so plugins still share their dependencies.
         command.args(["--", "-Cdebuginfo=line-tables-only", "-Cstrip=none"]);
         command.args(flags);
@@ -209,9 +199,9 @@ fn rustc(
     })
 }
 
-fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<Command> {
-    let flags = flags::of(toolchain, package.directory())?;
-    let mut command = package.cargo(toolchain, "rustc");
+fn rustc_command(package: &Package, options: &Options) -> Result<Command> {
+    let flags = flags::of(package.directory())?;
+    let mut command = package.cargo("rustc");
     command
         .arg("--manifest-path")
         .arg(&package.manifest)
@@ -219,7 +209,6 @@ fn rustc_command(toolchain: &Toolchain, package: &Package, options: &Options) ->
         // Overrides the manifest. Otherwise plugins are ordinary libraries, and link-time optimisation does not work
         // for a crate that is also an `rlib`.
         .args(["--lib", "--crate-type", "cdylib"])
-        .args(toolchain.cargo_arguments())
         .args(["--message-format", "json-render-diagnostics"])
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f"));
     let profile = if options.release {

@@ -6,19 +6,18 @@ use anyhow::{Context as _, Result};
 use toml::{Table, Value};
 
 use super::{Package, flags};
-use crate::Toolchain;
 
 const SETTING: &str = "overflow-checks";
 
 /// What to tell the author, if neither a profile nor the crate's compiler flags have the setting.
-pub(super) fn warning(toolchain: &Toolchain, package: &Package) -> Result<Option<String>> {
+pub(super) fn warning(package: &Package) -> Result<Option<String>> {
     let file = package.workspace.join("Cargo.toml");
     let read = || anyhow::Ok(std::fs::read_to_string(&file)?.parse()?);
     let mut settings = flags::configurations(&package.workspace, &flags::homes())?;
     settings.push(read().with_context(|| format!("cannot read {}", file.display()))?);
 
     let directory = package.manifest.parent().unwrap_or(&package.workspace);
-    let in_flags = (flags::of(toolchain, directory)?.iter()).any(|flag| flag.contains(SETTING));
+    let in_flags = (flags::of(directory)?.iter()).any(|flag| flag.contains(SETTING));
     if in_flags || settings.iter().any(|file| decides(file, &package.name)) {
         return Ok(None);
     }

@@ -11,7 +11,7 @@ use std::io::{self, Read as _, Seek as _, Write as _};
 use anyhow::{Context as _, Result, bail};
 
 use super::Package;
-use crate::{Options, Toolchain};
+use crate::Options;
 
 /// Records in the target directory which workspace has compiled each package last. Locked while a build runs.
 const NOTE: &str = "hostd-workspaces.json";
@@ -28,7 +28,7 @@ type Owners = BTreeMap<String, String>;
 
 /// Waits for other builds in the target directory. Then removes the results of packages with the same names from
 /// another workspace. Other builds wait until the file is dropped.
-pub(super) fn take(toolchain: &Toolchain, package: &Package, options: &Options) -> Result<File> {
+pub(super) fn take(package: &Package, options: &Options) -> Result<File> {
     let note = package.target_dir.join(NOTE);
     let mut file = open(&note).with_context(|| format!("cannot write {}", note.display()))?;
     let tag = package.target_dir.join(CACHE_TAG.0);
@@ -41,7 +41,7 @@ pub(super) fn take(toolchain: &Toolchain, package: &Package, options: &Options) 
     let mut owners: Owners = serde_json::from_slice(&text).unwrap_or_default();
     let foreign = claim(&mut owners, package);
     if !foreign.is_empty() {
-        clean(toolchain, package, options, &foreign)?;
+        clean(package, options, &foreign)?;
     }
     file.rewind()?;
     file.set_len(0)?;
@@ -77,8 +77,8 @@ fn claim<'a>(owners: &mut Owners, package: &'a Package) -> Vec<&'a str> {
     foreign.map(|(_, id)| id.as_str()).collect()
 }
 
-fn clean(toolchain: &Toolchain, package: &Package, options: &Options, ids: &[&str]) -> Result<()> {
-    let mut command = package.cargo(toolchain, "clean");
+fn clean(package: &Package, options: &Options, ids: &[&str]) -> Result<()> {
+    let mut command = package.cargo("clean");
     for id in ids {
         command.args(["--package", id]);
     }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use hostd_plugin_build::{Language, Options, Toolchain};
+use hostd_plugin_build::{Language, Options, TARGET};
 
 /// Makes this test program a child, and names what it does.
 const ACTION: &str = "HOSTD_TEST_TOOLCHAIN_ACTION";
@@ -17,6 +17,13 @@ fn said(action: &str, files: &[(&str, &str)], variables: &str) -> String {
     for (name, text) in files {
         std::fs::write(directory.join(name), text).unwrap();
     }
+    std::fs::create_dir_all(
+        directory
+            .join("sysroot/lib/rustlib")
+            .join(TARGET)
+            .join("lib"),
+    )
+    .unwrap();
     let fake = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/build/fake");
     let path = format!("{}:{}", fake.display(), std::env::var("PATH").unwrap());
     let output = Command::new(std::env::current_exe().unwrap())
@@ -33,23 +40,19 @@ fn said(action: &str, files: &[(&str, &str)], variables: &str) -> String {
 
 #[test]
 fn child() {
-    let options = Options {
-        toolchain: Some(Toolchain::Rustup),
-        ..Options::default()
-    };
+    let options = Options::default();
     let here = Path::new(".");
     let build = |language: Language| eprint!("{:#}", language.build(here, &options).unwrap_err());
     match std::env::var(ACTION).as_deref() {
         Ok("go") => build(Language::Go),
         Ok("rust") => build(Language::Rust),
-        Ok("debian") => eprint!("{}", Toolchain::Debian.warning(here).unwrap_or_default()),
         _ => {}
     }
 }
 
 #[test]
 fn an_untested_go_fetches_the_newest_tested_one() {
-    let said = said("go", &[("go.mod", "go 1.24")], "");
+    let said = said("go", &[("go.mod", "go 1.27")], "");
     assert_eq!(said.matches("note: ").count(), 1, "{said}");
     assert!(said.contains("the build uses go1.27.5"), "{said}");
     assert!(said.ends_with("go1.27.5 has run"), "{said}");
@@ -57,21 +60,21 @@ fn an_untested_go_fetches_the_newest_tested_one() {
 
 #[test]
 fn a_tested_go_that_the_user_has_chosen_stays() {
-    let said = said("go", &[("go.mod", "go 1.24")], "GOTOOLCHAIN=go1.25.1");
-    assert!(said.ends_with("go1.25.1 has run"), "{said}");
+    let said = said("go", &[("go.mod", "go 1.27")], "GOTOOLCHAIN=go1.27.1");
+    assert!(said.ends_with("go1.27.1 has run"), "{said}");
     assert!(!said.contains("note: "), "{said}");
 }
 
 #[test]
 fn an_untested_go_that_cannot_be_replaced_is_refused_with_advice() {
     for (module, variables, advice) in [
-        ("go 1.24", "GOTOOLCHAIN=local", "set GOTOOLCHAIN=go1.27.5"),
+        ("go 1.27", "GOTOOLCHAIN=local", "set GOTOOLCHAIN=go1.27.5"),
         (
-            "go 1.24",
+            "go 1.27",
             "GOTOOLCHAIN=go1.999.1",
             "set GOTOOLCHAIN=go1.27.5",
         ),
-        ("go 1.24", "GOPROXY=off", "check the network and GOPROXY"),
+        ("go 1.27", "GOPROXY=off", "check the network and GOPROXY"),
         ("go 1.999", "", "write `go 1.27` there"),
     ] {
         let said = said("go", &[("go.mod", module)], variables);
@@ -100,15 +103,9 @@ fn a_named_rust_comes_before_a_toolchain_file_and_that_before_an_outer_cargo() {
 }
 
 #[test]
-fn debians_rust_warns_if_it_overrides_a_choice() {
-    let named = said("debian", &[], "RUSTUP_TOOLCHAIN=beta");
-    assert!(named.ends_with("--toolchain beta`"), "{named}");
-    let in_file = said("debian", &[("rust-toolchain.toml", "")], "");
-    assert!(in_file.contains("rust-toolchain.toml cannot"), "{in_file}");
-    for no_choice in [
-        "RUSTUP_TOOLCHAIN=stable RUSTUP_TOOLCHAIN_SOURCE=default",
-        "RUSTUP_TOOLCHAIN=beta HOSTD_PLUGIN_TOOLCHAIN=debian",
-    ] {
-        assert_eq!(said("debian", &[], no_choice), "");
-    }
+fn a_target_that_rustup_cannot_add_is_named_with_its_command() {
+    let said = said("rust", &[("no-target", "")], "RUSTUP_TOOLCHAIN=beta");
+    assert!(said.contains("error: no network"), "{said}");
+    let command = "rustup target add wasm32-unknown-unknown --toolchain beta";
+    assert!(said.ends_with(command), "{said}");
 }

@@ -22,7 +22,7 @@ const LOOKS: [&str; 6] = [
     "cat ",
 ];
 
-/// The longest time without output. For the first plugin, a toolchain may have to compile the standard library.
+/// The longest time without output. The first plugin has to compile the SDK.
 const SILENCE: Duration = Duration::from_mins(5);
 
 /// Printed after each command, to know where its output ends.
@@ -64,8 +64,7 @@ impl Shell {
             .env("CURL_HOME", place)
             // Vite uses colours if `CI` is set, also in a pipe.
             .env("NO_COLOR", "1")
-            // The directory where the checkout's plugins were compiled, because a toolchain may have compiled the
-            // standard library there.
+            // The directory where the checkout's plugins were compiled, so their dependencies are there already.
             .env("CARGO_TARGET_DIR", target_directory().canonicalize()?)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
