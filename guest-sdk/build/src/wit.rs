@@ -1,5 +1,7 @@
 //! The plugin world: the files of `wit/`, which are part of this program.
 
+use anyhow::Result;
+use wasmparser::{Parser, Payload};
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
@@ -35,7 +37,13 @@ pub const FILES: [(&str, &str); 26] = [
     ("zones.wit", include_str!("../../../wit/zones.wit")),
 ];
 
-/// The files, read, and one of their worlds: `plugin`, `extended`, `typed-plugin`, `application`, `logic`, `backend` or `migrating`.
+/// The world with only what every plugin needs.
+pub const MINIMAL: &str = "plugin";
+
+/// The world with all imports and exports.
+pub const FULL: &str = "full-plugin";
+
+/// The files, read, and one of their worlds: [`MINIMAL`] or [`FULL`].
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
     for (path, text) in FILES {
@@ -52,20 +60,18 @@ pub fn parsed(world: &str) -> (Resolve, WorldId) {
     (resolve, world)
 }
 
-/// The newest world, without the optional exports that a module lacks. A project can have a copy of an older SDK.
-pub(crate) fn for_exports(present: &[&str]) -> (Resolve, WorldId) {
-    const OPTIONAL: [&str; 6] = [
-        "shared-buffer",
-        "call-in-buffer",
-        "take-result",
-        "resets-memory",
-        "initialize",
-        "encode-replies",
-    ];
-    let (mut resolve, world) = parsed("migrating");
-    for name in OPTIONAL.into_iter().filter(|name| !present.contains(name)) {
-        let exports = &mut resolve.worlds[world].exports;
-        exports.shift_remove(&WorldKey::Name(name.into()));
+/// The world [`FULL`] with only the exports that a core module has.
+pub fn for_exports(module: &[u8]) -> Result<(Resolve, WorldId)> {
+    let mut present = Vec::new();
+    for payload in Parser::new(0).parse_all(module) {
+        if let Payload::ExportSection(section) = payload? {
+            for export in section {
+                present.push(WorldKey::Name(export?.name.into()));
+            }
+        }
     }
-    (resolve, world)
+    let (mut resolve, world) = parsed(FULL);
+    let exports = &mut resolve.worlds[world].exports;
+    exports.retain(|name, _| present.contains(name));
+    Ok((resolve, world))
 }

@@ -42,7 +42,7 @@ fn plugin_world_is_current() {
         default_bindings_module: Some("::hostd_sdk::bindings".into()),
         ..Opts::default()
     };
-    check("src/bindings/plugin.rs", "../wit", "migrating", options);
+    check("src/bindings/plugin.rs", "../wit", "full-plugin", options);
 }
 
 #[test]

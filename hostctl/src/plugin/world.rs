@@ -37,15 +37,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
     for (name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
-    for world in [
-        "plugin",
-        "extended",
-        "typed-plugin",
-        "application",
-        "logic",
-        "backend",
-        "migrating",
-    ] {
+    for world in [wit::MINIMAL, wit::FULL] {
         for (name, content) in for_c(world)?.iter() {
             write(format!("c/{name}"), content)?;
         }

@@ -106,11 +106,7 @@ impl Version {
     pub fn component(&self) -> Vec<u8> {
         let text = [include_str!("plugin.wat"), &self.constants(), &self.code()].concat();
         let mut module = wat::parse_str(text).unwrap();
-        let (mut resolve, world) = hostd_plugin_build::wit::parsed("typed-plugin");
-        let newest = resolve.worlds.iter().find(|(_, it)| it.name == "backend");
-        for (key, item) in newest.unwrap().1.imports.clone() {
-            resolve.worlds[world].imports.entry(key).or_insert(item);
-        }
+        let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)
             .unwrap();
         let mut component = hostd_plugin_build::componentize(&module).unwrap();

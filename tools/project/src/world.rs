@@ -60,7 +60,7 @@ struct World {
 }
 
 fn hosts_world() -> World {
-    let (resolve, world) = wit::parsed("migrating");
+    let (resolve, world) = wit::parsed(wit::FULL);
     World { resolve, world }
 }
 

@@ -33,7 +33,7 @@ pub(super) fn make(module: &[u8]) -> Result<Vec<u8>> {
     }
     let encode = || {
         let adapter = wat::parse_str(interface.adapter()?)?;
-        let (mut resolve, _) = crate::wit::for_exports(&interface.exports);
+        let (mut resolve, _) = crate::wit::parsed(crate::wit::FULL);
         let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
         let world = resolve.select_world(&[package], None)?;
         let mut module = module.to_vec();

@@ -90,12 +90,6 @@ impl<'a> Outline<'a> {
     }
 }
 
-/// The names of a module's exports.
-pub(super) fn exports(module: &[u8]) -> Result<Vec<&str>> {
-    let exports = Outline::of(module)?.exports;
-    Ok(exports.iter().map(|export| export.name).collect())
-}
-
 /// Where the items of one module are in the joined module.
 struct Renumbering {
     functions: Vec<u32>,

@@ -92,7 +92,7 @@ fn layout(directory: &Path) -> Result<Vec<(String, i64)>> {
 }
 
 fn componentize(mut module: Vec<u8>) -> Result<Vec<u8>> {
-    let (mut resolve, plugin) = wit::for_exports(&link::exports(&module)?);
+    let (mut resolve, plugin) = wit::parsed(wit::FULL);
     let package = resolve.push_str("wasi.wit", include_str!("wasi.wit"))?;
     let wasi = resolve.select_world(&[package], None)?;
     for world in [plugin, wasi] {

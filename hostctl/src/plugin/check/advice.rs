@@ -148,7 +148,7 @@ fn after_failed_run(rejection: &Rejection) -> &'static str {
     };
     if rejection.message.contains("nanotime returning zero") {
         "Go's runtime starts only in a component that imports hostd:plugin/typed. Use the SDK for Go: `hostctl plugin new \
-         DIR --lang go`, or build for the world typed-plugin and call `require`"
+         DIR --lang go`, or build for the world full-plugin and call `require`"
     } else if rejection.code == RejectionCode::MemoryExceeded
         || ["panic", "goroutine", "blocked", "timer"]
             .into_iter()

@@ -26,7 +26,7 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
             (func $complain (call $write (call $stderr) (i32.const 16) (i32.const 10) (i32.const 0)))
             (func (export "_initialize") {body}))"#
     );
-    let (mut resolve, _) = hostd_plugin_build::wit::parsed("typed-plugin");
+    let (mut resolve, _) = hostd_plugin_build::wit::parsed("full-plugin");
     let wasi = include_str!("../../../../../guest-sdk/build/src/go/wasi.wit");
     resolve.push_str("wasi.wit", wasi).unwrap();
     let world = "package test:start; world start {

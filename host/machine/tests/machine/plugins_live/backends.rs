@@ -46,7 +46,7 @@ fn install(cluster_version: u32, imports: &str, databases: u32, properties: &str
         (func (export "respond") (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32) (result i32) unreachable)"#
     );
     let mut module = wat::parse_str(text).unwrap();
-    let (resolve, world) = hostd_plugin_build::wit::parsed("backend");
+    let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let log = Log::bootstrapped(Vec::new()).with_cluster_version(cluster_version);
     let mut rig = Rig::new();

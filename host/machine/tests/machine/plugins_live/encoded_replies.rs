@@ -42,9 +42,7 @@ fn call(cluster_version: u32, reply: &str, exports: &str) -> Outcome {
         (func (export "migrate-key") (param i32 i32 i32 i32 i32) (result i32) unreachable)"#
     );
     let mut module = wat::parse_str(&text).unwrap();
-    let (mut resolve, world) = hostd_plugin_build::wit::parsed("backend");
-    let exports = &mut resolve.worlds[world].exports;
-    exports.retain(|key, _| text.contains(&format!("(export {:?})", key.clone().unwrap_name())));
+    let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let component = hostd_plugin_build::componentize(&module).unwrap();
     let mut rig = Rig::new();

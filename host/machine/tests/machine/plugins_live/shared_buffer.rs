@@ -57,7 +57,7 @@ fn outcome(cluster_version: u32, (address, bytes): (u32, u32), size: u32) -> Out
         (func (export "respond") (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32 i32) (result i32) unreachable)"#
     );
     let mut module = wat::parse_str(text).unwrap();
-    let (resolve, world) = hostd_plugin_build::wit::parsed("application");
+    let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     let plugin = hostd_plugin_build::componentize(&module).unwrap();
     let mut rig = Rig::new();

@@ -78,13 +78,7 @@ impl Version {
         ]
         .concat();
         let mut module = wat::parse_str(text).unwrap();
-        let (mut resolve, world) = hostd_plugin_build::wit::parsed("typed-plugin");
-        let newest = resolve.worlds.iter().find(|(_, it)| it.name == "backend");
-        for (key, item) in newest.unwrap().1.imports.clone() {
-            if imports.contains(&format!("\"{}\"", resolve.name_world_key(&key))) {
-                resolve.worlds[world].imports.insert(key, item);
-            }
-        }
+        let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
         embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false)
             .unwrap();
         hostd_plugin_build::componentize(&module).unwrap()

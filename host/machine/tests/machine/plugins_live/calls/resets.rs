@@ -129,9 +129,7 @@ fn counting(declarations: &str, initialize: &str, body: &str) -> Vec<u8> {
         (func (export "migrate-key") (param i32 i32 i32 i32 i32) (result i32) unreachable)"#
     );
     let mut module = wat::parse_str(&text).unwrap();
-    let (mut resolve, world) = hostd_plugin_build::wit::parsed("logic");
-    let exports = &mut resolve.worlds[world].exports;
-    exports.retain(|key, _| text.contains(&format!("(export {:?})", key.clone().unwrap_name())));
+    let (resolve, world) = hostd_plugin_build::wit::for_exports(&module).unwrap();
     embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
     hostd_plugin_build::componentize(&module).unwrap()
 }
