@@ -36,12 +36,12 @@ jobs:
           node-version: 26
       - uses: actions/setup-go@v7
         with:
-          go-version-file: bench/pocketbase/go.mod
+          go-version-file: guest-sdk/go/go.mod
           cache: false
       - uses: actions/setup-python@v7
         with:
           python-version: "3.15"
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: 25

@@ -1,6 +1,5 @@
 module hostd.local/client
 
-// Go refuses a dependency that names a later version than the module that uses it, and released templates name this one.
-go 1.24
+go 1.27
 
-require github.com/coder/websocket v1.8.15
+require github.com/coder/websocket v1.8.17

@@ -366,6 +366,7 @@ fn the_sdk_of_a_crate_is_replaced_by_that_of_hostctl() {
 
     // A crate with an older copy.
     author.edit("votes/hostd-sdk/Cargo.toml", VERSION, "0.0.1");
+    author.write("votes/hostd-sdk/VERSION", "0.0.1");
     let obsolete = author.path("votes/hostd-sdk/guest-sdk/src/obsolete.rs");
     std::fs::write(&obsolete, "").unwrap();
     let told = author.done(&["plugin", "sdk", "votes"]);
@@ -411,12 +412,10 @@ fn the_machine_is_copied_only_while_a_crate_depends_on_hostd_testing() {
     let files = "cat votes/tests/golden.rs; find votes -type f | sort";
     let slim = author.shell(files);
 
-    // A project as hostd 0.3.0 makes it. An update keeps all that its tests need.
+    // An update keeps all that the tests need.
     author.done(&["plugin", "sdk", "votes", "--testing"]);
-    let released = "//! Runs.\n\n#[test]\nfn scripts() {\n    hostd_testing::scripts!(\"tests/scripts\");\n}\n";
-    author.write("votes/tests/golden.rs", released);
     author.write("votes/Cargo.lock", include_str!("../../Cargo.lock"));
-    author.edit("votes/hostd-sdk/Cargo.toml", VERSION, "0.3.0");
+    author.write("votes/hostd-sdk/VERSION", "0.0.1");
     let said = author.hostctl(&["plugin", "sdk", "votes"]);
     assert!(said.error.contains("--no-testing"), "{}", said.error);
     author.shell("cd votes; cargo update --workspace --offline");
@@ -431,7 +430,6 @@ fn the_machine_is_copied_only_while_a_crate_depends_on_hostd_testing() {
     let said = author.hostctl(&remove);
     assert_eq!(said.code, 2);
     assert!(said.error.contains("own.rs uses"), "{}", said.error);
-    assert_eq!(author.read("votes/tests/golden.rs"), released);
     author.shell("rm votes/tests/own.rs");
     author.done(&remove);
     assert_eq!(author.shell(files), slim);

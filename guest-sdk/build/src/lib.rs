@@ -23,6 +23,7 @@ mod go;
 mod inputs;
 mod language;
 mod place;
+mod sdk_copy;
 mod source_lines;
 pub mod steps;
 mod toolchain;

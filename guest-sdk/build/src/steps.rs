@@ -229,7 +229,7 @@ pub(crate) fn append(steps: &[StepFiles], component: &mut Vec<u8>) -> Result<()>
     embed(&documents, component)
 }
 
-/// Adds the documents of steps to a component, with the import that an older hostd refuses.
+/// Adds the documents of steps to a component, with the import that makes hostd read them.
 pub fn embed(steps: &[&serde_json::Value], component: &mut Vec<u8>) -> Result<()> {
     if steps.is_empty() {
         return Ok(());

@@ -77,10 +77,8 @@ async function snapshot(work, steps) {
 }
 
 const work = process.argv[2] ?? "target";
-// An older hostctl does not write this file.
-const listed = join(work, "steps.json");
 /** @type {import("./bundle.mjs").Steps} */
-const code = existsSync(listed) ? JSON.parse(readFileSync(listed, "utf8")) : [];
+const code = JSON.parse(readFileSync(join(work, "steps.json"), "utf8"));
 const [types, built] = await Promise.allSettled([checkTypes(work, code.map(([, file]) => file)), snapshot(work, code)]);
 // The type checker reports the same lines, unless the plugin declares the missing global.
 if (types.status === "fulfilled" && built.status === "fulfilled") process.stdout.write(built.value);

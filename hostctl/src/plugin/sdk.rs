@@ -29,7 +29,7 @@ pub(crate) struct Sdk {
     #[arg(long)]
     testing: bool,
 
-    /// Remove hostd-testing; `cargo test` then runs the scripts with hostctl
+    /// Remove hostd-testing, unless a test uses it
     #[arg(long, conflicts_with = "testing")]
     no_testing: bool,
 }

@@ -4,6 +4,8 @@ mod chapter;
 mod checksums;
 mod clients;
 mod tag;
+#[cfg(test)]
+mod toolchains;
 
 use std::path::PathBuf;
 

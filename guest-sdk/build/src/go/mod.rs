@@ -12,8 +12,8 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 
-use crate::Options;
 use crate::steps::{self, StepFiles};
+use crate::{Options, sdk_copy};
 use toolchain::Go;
 
 /// The module of guest-sdk/go.
@@ -25,14 +25,8 @@ const GENERATED: &str = "zz_hostd_source.go";
 /// The same for the file that imports the package of the steps.
 const IMPORTS_STEPS: &str = "zz_hostd_migrations.go";
 
-/// The SDK's file that seeds libraries for ids anew in each call, through their private variables.
-const SEEDS_IDS: &str = "ids_wasip1.go";
-
-/// The SDK's file that also seeds the sources which a package has taken from them. Go 1.27 needs it.
-const SEEDS_KEPT_SOURCES: &str = "ids_kept_wasip1.go";
-
-/// The packages of those libraries, each with the minor versions whose variables that file names. With other variables,
-/// all calls would make the same ids.
+/// Libraries for ids, which the SDK's `ids_wasip1.go` seeds anew in each call, each with the minor versions whose private
+/// variables that file names. With other variables, all calls would make the same ids.
 const ID_PACKAGES: [(&str, &[&str]); 5] = [
     ("github.com/oklog/ulid/v2", &["v2.1"]),
     ("github.com/rs/xid", &["v1.6"]),
@@ -95,7 +89,7 @@ pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) ->
     Ok(component)
 }
 
-/// Shows what the SDK's tool has found in the source. It writes that as comments, which an older hostctl ignores.
+/// Shows what the SDK's tool has found in the source. It writes that as comments.
 fn report_mistakes(generated: &str, directory: &str) -> Result<()> {
     let directory = format!("{directory}/");
     let comments = |kind: &str| -> Vec<&str> {
@@ -147,11 +141,12 @@ impl Package {
                 text(&main["Name"])
             );
         }
-        if !packages.iter().any(|package| package["ImportPath"] == SDK) {
+        let Some(sdk) = packages.iter().find(|package| package["ImportPath"] == SDK) else {
             bail!(
                 "this program is no plugin, because it does not import \"{SDK}\"; `hostctl plugin new DIR --lang go` makes one"
             );
-        }
+        };
+        sdk_copy::check(Path::new(&text(&sdk["Dir"])))?;
         check_id_packages(&packages)?;
         let own = packages.iter().filter(|package| {
             // Shared code is in a module of the workspace, or in one that is replaced by a directory.
@@ -173,24 +168,11 @@ impl Package {
 
 fn check_id_packages(packages: &[Value]) -> Result<()> {
     let named = |path: &str| packages.iter().find(|it| it["ImportPath"] == path);
-    let files = named(&format!("{SDK}/internal/host")).and_then(|it| it["GoFiles"].as_array());
-    let has = |name: &str| files.is_some_and(|files| files.iter().any(|file| file == name));
-    // The copy of an older SDK does not touch these libraries.
-    if !has(SEEDS_IDS) {
-        return Ok(());
-    }
-    // Through database/sql/driver, libraries import the package `uuid` of Go 1.27, and so are initialized after the SDK.
-    let is_late = named("uuid").is_some() && !has(SEEDS_KEPT_SOURCES);
     for (path, tested) in ID_PACKAGES {
         let Some(module) = named(path).map(|package| &package["Module"]) else {
             continue;
         };
         let [name, version] = ["Path", "Version"].map(|it| module[it].as_str().unwrap_or_default());
-        if is_late {
-            bail!(
-                "with this Go and this copy of the SDK, {name} could make the same ids in every call; run `hostctl plugin sdk`"
-            );
-        }
         if !tested
             .iter()
             .any(|it| version.starts_with(&format!("{it}.")))
@@ -229,30 +211,14 @@ mod tests {
 
     #[test]
     fn an_untested_library_for_ids_is_refused_by_name() {
-        let parse = |file, version| {
-            let host = json!({"ImportPath": "hostd.local/sdk/internal/host", "GoFiles": [file]});
+        let parse = |version| {
             let xid = "github.com/rs/xid";
             let xid = json!({"ImportPath": xid, "Module": {"Path": xid, "Version": version}});
-            Package::parse(format!("{host}{xid}{DEPENDENCIES}{MAIN}").as_bytes())
+            Package::parse(format!("{xid}{DEPENDENCIES}{MAIN}").as_bytes())
         };
-        parse(SEEDS_IDS, "v1.6.3").unwrap();
-        parse("older.go", "v1.60.0").unwrap();
-        let error = parse(SEEDS_IDS, "v1.60.0").unwrap_err().to_string();
+        parse("v1.6.3").unwrap();
+        let error = parse("v1.60.0").unwrap_err().to_string();
         assert!(error.contains("github.com/rs/xid v1.60.0"), "{error}");
-    }
-
-    #[test]
-    fn an_older_sdk_is_refused_if_a_library_for_ids_is_initialized_after_it() {
-        let check = |files: &[&str]| {
-            check_id_packages(&[
-                json!({"ImportPath": "hostd.local/sdk/internal/host", "GoFiles": files}),
-                json!({"ImportPath": "uuid"}),
-                json!({"ImportPath": "github.com/oklog/ulid/v2", "Module": {"Version": "v2.1.1"}}),
-            ])
-        };
-        check(&[SEEDS_IDS, SEEDS_KEPT_SOURCES]).unwrap();
-        let error = check(&[SEEDS_IDS]).unwrap_err().to_string();
-        assert!(error.contains("hostctl plugin sdk"), "{error}");
     }
 
     #[test]

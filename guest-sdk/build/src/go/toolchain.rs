@@ -1,20 +1,17 @@
 //! Finds and runs the program `go`.
 
 use std::io::ErrorKind;
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
-/// `go:wasmexport` came with Go 1.24. The SDK uses private parts of the runtime, which any later version can change
-/// without an error from the linker.
-const MINOR_VERSIONS: RangeInclusive<u32> = 24..=27;
+/// The minor version of the Go that builds plugins. The SDK uses private parts of the runtime, which any other version can
+/// change without an error from the linker.
+const MINOR: u32 = 27;
 
 /// The newest tested release. A newer Go fetches it, and lets it run all commands.
 const NEWEST_TESTED: &str = "go1.27.5";
-
-const INSTALL: &str = "install Go 1.27 from https://go.dev/dl";
 
 /// A Go that can build plugins, for the module in a directory. Its go.mod can choose another toolchain.
 pub(super) struct Go {
@@ -57,16 +54,15 @@ impl Go {
             );
         }
         self.is_replaced = true;
-        let minor = MINOR_VERSIONS.end();
         if let Err(error) = self.ask(&["version"]) {
             bail!(
-                "Go cannot fetch {NEWEST_TESTED}; check the network and GOPROXY, install Go 1.{minor} from https://go.dev/dl, \
+                "Go cannot fetch {NEWEST_TESTED}; check the network and GOPROXY, install Go 1.{MINOR} from https://go.dev/dl, \
                  or update hostd\n{error:#}"
             );
         }
         if let Err(error) = self.ask(&["list", "-m"]) {
             bail!(
-                "{NEWEST_TESTED} refuses the module; if go.mod or go.work asks for a newer Go, write `go 1.{minor}` there, or \
+                "{NEWEST_TESTED} refuses the module; if go.mod or go.work asks for a newer Go, write `go 1.{MINOR}` there, or \
                  update hostd\n{error:#}"
             );
         }
@@ -114,7 +110,7 @@ impl Go {
     pub(super) fn output(command: &mut Command) -> Result<Vec<u8>> {
         let output = match command.output() {
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                bail!("there is no `go` in the PATH; {INSTALL}")
+                bail!("there is no `go` in the PATH; install Go 1.{MINOR} from https://go.dev/dl")
             }
             output => output.context("cannot run `go`")?,
         };
@@ -126,17 +122,17 @@ impl Go {
     }
 }
 
-/// Whether the SDK is tested with a version such as `go1.26.3`. One that is too old is an error.
+/// Whether the SDK is tested with a version such as `go1.27.3`. One that is too old is an error.
 fn is_tested(version: &str) -> Result<bool> {
     let minor = version.split_once("go1.").and_then(|(_, rest)| {
         let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
         digits.parse::<u32>().ok()
     });
     match minor {
-        Some(minor) if minor < *MINOR_VERSIONS.start() => {
-            bail!("Go 1.{minor} cannot build plugins; {INSTALL}")
+        Some(minor) if minor < MINOR => {
+            bail!("Go 1.{minor} cannot build plugins; install Go 1.{MINOR} from https://go.dev/dl")
         }
-        _ => Ok(minor.is_some_and(|minor| MINOR_VERSIONS.contains(&minor))),
+        _ => Ok(minor == Some(MINOR)),
     }
 }
 
@@ -152,9 +148,9 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         };
-        write("go.work", "go 1.24\nuse ./member\n");
+        write("go.work", "go 1.27\nuse ./member\n");
         for (module, is_ignored) in [("member", false), ("member/an other", true)] {
-            write(&format!("{module}/go.mod"), "module m\ngo 1.24\n");
+            write(&format!("{module}/go.mod"), "module m\ngo 1.27\n");
             write(&format!("{module}/main.go"), "package main\n");
             let go = Go::find(&root.path().join(module), false).unwrap();
             assert_eq!(go.ignores_workspace, is_ignored);
@@ -164,14 +160,13 @@ mod tests {
 
     #[test]
     fn an_old_go_is_refused_and_a_newer_one_is_untested() {
-        let error = is_tested("go1.23.4").unwrap_err();
-        assert!(error.to_string().starts_with("Go 1.23 cannot"), "{error}");
-        for tested in ["go1.24.0", "go1.26rc1", NEWEST_TESTED] {
+        let error = is_tested("go1.26.4").unwrap_err();
+        assert!(error.to_string().starts_with("Go 1.26 cannot"), "{error}");
+        for tested in ["go1.27.0", "go1.27rc1", NEWEST_TESTED] {
             assert!(is_tested(tested).unwrap(), "{tested}");
         }
         for untested in ["go1.28.0", "devel go1.100-abc", "go2.0"] {
             assert!(!is_tested(untested).unwrap(), "{untested}");
         }
-        assert!(NEWEST_TESTED.starts_with(&format!("go1.{}.", MINOR_VERSIONS.end())));
     }
 }

@@ -9,7 +9,6 @@ use super::node;
 use crate::Inputs;
 
 pub(crate) fn add(inputs: &mut Inputs, directory: &Path) -> Result<()> {
-    // The script is no part of the SDK, so that it also serves plugins with an older one.
     let mut list = Command::new("node");
     list.args(["--input-type=module", "--eval", include_str!("inputs.mjs")]);
     let listed = node::output(list.current_dir(directory))?;

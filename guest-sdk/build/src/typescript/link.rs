@@ -29,7 +29,7 @@ const PAGE_BYTES: usize = 64 << 10;
 /// The memory is stored in blocks of this size, without those that are all zero.
 const BLOCK_BYTES: usize = 256;
 
-/// The global in which hostd shows how much of its stack is left. The engine of an older SDK lacks it.
+/// The global in which hostd shows how much of its stack is left.
 const FRAMES_LEFT: &str = "hostd-frames-left";
 
 /// The state of the engine after the author's module has loaded.
@@ -158,11 +158,9 @@ pub(super) fn link(
         first_global: 0,
     };
     sections.append(engine_module, &mut renumbering, &BTreeMap::new())?;
-    if let Some(global) = engine.exports.iter().find(|it| it.name == FRAMES_LEFT) {
-        sections
-            .exports
-            .export(FRAMES_LEFT, ExportKind::Global, global.index);
-    }
+    let frames = engine.exports.iter().find(|it| it.name == FRAMES_LEFT);
+    let frames = frames.with_context(|| format!("the engine has no `{FRAMES_LEFT}`"))?;
+    (sections.exports).export(FRAMES_LEFT, ExportKind::Global, frames.index);
 
     let mut functions = Vec::new();
     for &(module, name, ty) in &glue.imports {

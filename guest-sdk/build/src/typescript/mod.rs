@@ -8,15 +8,14 @@ mod link;
 mod node;
 
 use std::fs;
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde_json::{Map, Value};
 use wit_component::{ComponentEncoder, StringEncoding};
 
 use crate::steps::{self, StepFiles};
-use crate::{Options, wit};
+use crate::{Options, sdk_copy, wit};
 pub use node::npm_workspace;
 
 pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) -> Result<Vec<u8>> {
@@ -31,6 +30,7 @@ pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) ->
     let sdk = places.find(|sdk| sdk.is_dir()).context(
         "cannot find the SDK; package.json must have the dependency `@hostd/sdk`, as `hostctl plugin new` writes it",
     )?;
+    sdk_copy::check(&sdk)?;
     let glue = glue(&sdk.join("glue")).context("cannot read the SDK; run `hostctl plugin sdk`")?;
     // Each build has a directory of its own, so that `hostd dev` and `hostctl plugin test` can run at the same time.
     let target = directory.join("target");
@@ -40,21 +40,13 @@ pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) ->
     fs::write(work.join("glue.wasm"), &glue)?;
     let code = steps::code_of(steps).map(|(step, file)| Ok((step, file.canonicalize()?)));
     let code: Vec<_> = code.collect::<Result<_>>()?;
-    ensure!(
-        code.is_empty() || sdk.join("src/steps.ts").exists(),
-        "this copy of the SDK cannot run the code of steps; run `hostctl plugin sdk` to update it"
-    );
     fs::write(work.join("steps.json"), serde_json::to_vec(&code)?)?;
     node::run(&sdk.join("build/main.mjs"), directory, work)?;
 
     let snapshot = link::Snapshot {
         memory: fs::read(work.join("memory.bin"))?,
         globals: serde_json::from_slice(&fs::read(work.join("globals.json"))?)?,
-        // A project can have a copy of an older SDK, which does not write this file.
-        unused: match fs::read(work.join("unused.json")) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
-            file => serde_json::from_slice(&file?)?,
-        },
+        unused: serde_json::from_slice(&fs::read(work.join("unused.json"))?)?,
     };
     let engine = fs::read(work.join("engine.wasm"))?;
     link::link(&engine, &glue, &snapshot)
@@ -79,11 +71,8 @@ fn glue(directory: &Path) -> Result<Vec<u8>> {
 
 /// The offsets and tags of the engine, by the names that the glue writes in braces, such as `object.shape`.
 fn layout(directory: &Path) -> Result<Vec<(String, i64)>> {
-    let groups: Map<String, Value> = match fs::read(directory.join("layout.json")) {
-        // The glue of an older SDK has the numbers themselves.
-        Err(error) if error.kind() == ErrorKind::NotFound => Map::new(),
-        file => serde_json::from_slice(&file?)?,
-    };
+    let groups: Map<String, Value> =
+        serde_json::from_slice(&fs::read(directory.join("layout.json"))?)?;
     let numbers = groups.iter().flat_map(|(group, fields)| {
         let fields = fields.as_object().into_iter().flatten();
         fields.filter_map(move |(field, value)| Some((format!("{group}.{field}"), value.as_i64()?)))

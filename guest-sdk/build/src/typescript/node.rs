@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 
-const MAJOR_VERSION_MIN: u32 = 20;
+const MAJOR_VERSION_MIN: u32 = 26;
 
 /// Keeps the manifests for which the packages were installed. It goes away with them.
 const INSTALLED: &str = "node_modules/.hostd-installed";
@@ -128,10 +128,10 @@ mod tests {
 
     #[test]
     fn an_old_node_is_refused_with_the_version_to_install() {
-        check("v20.0.0").unwrap();
+        check("v26.0.0").unwrap();
         check("v100.1.0").unwrap();
-        let error = check("v18.19.1").unwrap_err().to_string();
-        assert!(error.contains("install version 20"), "{error}");
+        let error = check("v24.19.1").unwrap_err().to_string();
+        assert!(error.contains("install version 26"), "{error}");
     }
 
     #[test]

@@ -88,15 +88,10 @@ pub(crate) fn write(copy: &Path, contents: Contents) -> Result<bool, Error> {
     Ok(true)
 }
 
-/// The version of a copy, if it is one. Older copies for Rust have no `VERSION`.
+/// The version of a copy, if it is one.
 pub fn version_of(copy: &Path) -> Option<String> {
-    let read = |file| std::fs::read_to_string(copy.join(file)).ok();
-    let Some(manifest) = read("Cargo.toml") else {
-        return Some(read(VERSION_FILE)?.trim().to_owned());
-    };
-    let manifest: DocumentMut = manifest.parse().ok()?;
-    let version = manifest.get("workspace")?.get("package")?.get("version")?;
-    version.as_str().map(str::to_owned)
+    let version = std::fs::read_to_string(copy.join(VERSION_FILE)).ok()?;
+    Some(version.trim().to_owned())
 }
 
 /// The path of one of the SDK's packages, seen from the directory of the crate.

@@ -4,15 +4,9 @@ use std::path::{Path, PathBuf};
 
 use super::sources::{self, DIRECTORY};
 use super::{dependencies, manifest, workspace};
-use crate::{Error, write_file};
+use crate::Error;
 
 const PACKAGE: &str = "hostd-testing";
-
-/// The test that `plugin new` of hostd 0.3.0 and before writes, without comments and white space.
-const RELEASED_TEST: &str = r#"#[test]fnscripts(){hostd_testing::scripts!("tests/scripts");}"#;
-
-/// Runs the same scripts with `hostctl`.
-const TEST: &str = include_str!("../../../../hostctl/templates/plugin/golden.rs.in");
 
 /// Whether a crate in or below `root` depends on it, or on one of the host's crates that come with it.
 pub(super) fn is_needed(root: &Path) -> bool {
@@ -46,24 +40,17 @@ pub(super) fn add(directory: &Path, root: &Path) -> Result<bool, Error> {
 /// Removes it from the crates in and below a directory, unless the author's own code uses it. Returns whether any has
 /// changed.
 pub(super) fn remove(directory: &Path) -> Result<bool, Error> {
-    let mut tests = Vec::new();
     for file in files(directory, "rs") {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
-        let lines = text.lines().filter(|line| !line.starts_with("//!"));
-        let code: String = lines.flat_map(str::split_whitespace).collect();
-        if code == RELEASED_TEST {
-            tests.push(file);
-        } else if code.contains("hostd_testing") {
+        let mut lines = text.lines().filter(|line| !line.starts_with("//!"));
+        if lines.any(|line| line.contains("hostd_testing")) {
             return Err(Error::Usage(format!(
                 "{} uses {PACKAGE}; turn its tests into scripts, or leave out --no-testing",
                 file.display()
             )));
         }
     }
-    let mut changed = !tests.is_empty();
-    for file in tests {
-        write_file(&file, TEST.as_bytes())?;
-    }
+    let mut changed = false;
     for (directory, _) in crates(directory) {
         changed |= manifest::edit(&directory, |manifest| {
             dependencies::for_each_list(manifest, |list| drop(list.remove(PACKAGE)));
