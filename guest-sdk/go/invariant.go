@@ -19,7 +19,7 @@ type invariant struct {
 }
 
 // Invariant declares something that must be true after every command. The function returns an error that says what is
-// wrong, or nil. Its doc comment is the summary. A plugin with invariants needs cluster version 14.
+// wrong, or nil. Its doc comment is the summary.
 //
 // Script tests, `hostctl plugin fuzz` and `hostctl plugin audit` check it. It never changes the result of a command.
 func Invariant(name string, check func(view *View) error) {

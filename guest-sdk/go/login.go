@@ -11,8 +11,6 @@ import (
 // LogIn logs a user of this plugin in, and returns the token for the client. The user has 1 to 128 visible ASCII
 // characters, such as the id of its row. The lifetime is from a second to 400 days. [View.Claim] returns the claims, which
 // can be nil.
-//
-// A plugin that uses logins needs cluster version 15.
 func LogIn(_ *Context, user string, lifetime time.Duration, claims map[string]string) (token string) {
 	pairs := make([][2]string, 0, len(claims))
 	for name, value := range claims {

@@ -10,7 +10,7 @@ import (
 )
 
 // IgnoreCase makes the index sort, find and compare these of its fields in lowercase. They are strings, or a slice of
-// strings. Rows keep their text as it is. It needs cluster version 15.
+// strings. Rows keep their text as it is.
 //
 //	var byMail = users.UniqueIndex("by_mail", "Tenant", "Mail").IgnoreCase("Mail")
 func (i *Index[R]) IgnoreCase(fields ...string) *Index[R] {
@@ -31,7 +31,7 @@ func (i *Index[R]) IgnoreCase(fields ...string) *Index[R] {
 
 // Where leaves only the rows in the index whose field has this value, or is nil if the value is. A row must meet all
 // conditions, and queries of the index find no other rows. A string is read as an argument of the field's type, such as
-// "2031-05-01" for a date. It needs cluster version 15.
+// "2031-05-01" for a date.
 //
 //	var owners = users.UniqueIndex("owners", "Tenant").Where("Role", Owner).Where("Deleted", nil)
 func (i *Index[R]) Where(field string, value any) *Index[R] {

@@ -9,8 +9,7 @@ import (
 	"hostd.local/sdk/internal/host"
 )
 
-// Setting is a value of the type T that an operator can change with `hostctl plugin settings`, without a build. A plugin
-// with settings needs cluster version 14.
+// Setting is a value of the type T that an operator can change with `hostctl plugin settings`, without a build.
 type Setting[T any] struct{ setting setting }
 
 type setting struct {

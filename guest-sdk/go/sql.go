@@ -9,7 +9,7 @@ import (
 )
 
 // DeclaredQuery is a SELECT that hostd checks, plans and runs. The fields of the struct A are its arguments, and R is its
-// result. The SQL has the names of the schema, such as created_at for CreatedAt. A plugin with one needs cluster version 16.
+// result. The SQL has the names of the schema, such as created_at for CreatedAt.
 type DeclaredQuery[A, R any] struct{ query declaredQuery }
 
 type declaredQuery struct {

@@ -69,8 +69,6 @@ impl View {
 
     /// Whether it is `time` or later. A live query that asks this runs again at `time`. After [`View::now`] or
     /// [`View::is_past`] it runs again each second.
-    ///
-    /// A plugin that uses it needs cluster version 12.
     pub fn has_passed(&self, time: Time) -> bool {
         deadlines::has_passed(time.as_nanos())
     }
@@ -115,8 +113,6 @@ impl View {
 
     /// A claim of the end user who calls, if its token has the claim and the operator lists it with `--jwt-claim`. A string
     /// comes as it is, and any other value as JSON, such as `true` or `["staff"]`.
-    ///
-    /// A plugin that uses it needs cluster version 12.
     pub fn claim(&self, name: &str) -> Option<String> {
         claims::claim(name)
     }

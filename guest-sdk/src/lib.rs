@@ -47,7 +47,7 @@
 //! | `#[names("key", "value")] pairs: Vec<(Key, Vec<u8>)>` | one or more pairs |
 //! | `status: Status`, an enum without values with [`#[derive(Record)]`](derive@Record) | a variant's name |
 //! | `address: Address`, another record; a tuple; a `BTreeMap` | one argument with JSON |
-//! | `#[optional] seats: Vec<String>` | all arguments that are left, which may be none (from cluster version 12) |
+//! | `#[optional] seats: Vec<String>` | all arguments that are left, which may be none |
 //! | `#[list] seats: Vec<String>` | one argument with a JSON array, which may be empty |
 //! | `Vec<T>` in an `Option`, or before another parameter | the same |
 //! | `#[keyword("EX")] seconds: Option<i64>` | `EX seconds`, anywhere after the others |
@@ -109,7 +109,7 @@
 //! # Schema
 //!
 //! The macros derive the plugin's [schema] from the types of its commands, tables, topics and jobs. `hostctl plugin schema`
-//! prints it. A plugin with typed topics or JSON arguments needs cluster version 12, and one with tables 13.
+//! prints it.
 //!
 //! # Time, random numbers, timers, events
 //!
@@ -121,13 +121,13 @@
 //! # Settings
 //!
 //! `#[plugin(settings = [fee: u32 = 250])]` declares a [`Setting`], which [`View::setting`] reads. An operator changes it with
-//! `hostctl plugin settings`, without a build. This needs cluster version 14.
+//! `hostctl plugin settings`, without a build.
 //!
 //! # Routes and schedules
 //!
 //! `#[read(route = "GET /files/{id}")]` serves a command over HTTP, where it can answer with an [`HttpResponse`].
 //! `#[write(cron = "0 9 * * *", zone = "Europe/Berlin")]` and `#[write(every = "5m")]` run it by a schedule: see
-//! [`macro@write`]. A [`Zone`] converts timestamps to local times and back. These need cluster version 13.
+//! [`macro@write`]. A [`Zone`] converts timestamps to local times and back.
 //!
 //! # Work in steps
 //!

@@ -1,4 +1,4 @@
-//! Logs the plugin's own users in and out. A plugin that uses this is an issuer, and needs cluster version 15.
+//! Logs the plugin's own users in and out. A plugin that uses this is an issuer.
 
 use core::time::Duration;
 

@@ -249,7 +249,7 @@ impl<P: Plugin> Guest for P {
     }
 }
 
-/// Makes a plugin that contains the caller import `typed`, so that an older cluster refuses it. It calls nothing.
+/// Makes a plugin that contains the caller import `typed`, without which hostd refuses its schema. It calls nothing.
 pub(crate) fn import_typed() {
     core::hint::black_box::<fn()>(typed::require);
 }

@@ -75,7 +75,7 @@ fn call_area() -> *mut u8 {
 pub(crate) struct Exchange(());
 
 impl Exchange {
-    /// `None` under an older cluster version, and while a row is decoded from it.
+    /// `None` if the host does not use the buffer, and while a row is decoded from it.
     #[inline]
     pub(crate) fn take() -> Option<Self> {
         if IS_FREE.replace(false) {

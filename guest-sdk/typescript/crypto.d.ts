@@ -28,7 +28,7 @@ interface SubtleCrypto {
   ): Promise<boolean>;
 }
 
-/** Hashes, and random bytes that are fit for secrets from cluster version 15 on. */
+/** Hashes, and random bytes that are fit for secrets. */
 declare const crypto: {
   /** Fills an array. */
   getRandomValues<T extends ArrayBufferView>(array: T): T;
@@ -60,7 +60,7 @@ declare module "node:crypto" {
   function hash(algorithm: string, data: BinaryLike, encoding: "buffer"): Buffer;
   /** Throws if the lengths differ. */
   function timingSafeEqual(one: ArrayBuffer | ArrayBufferView, other: ArrayBuffer | ArrayBufferView): boolean;
-  /** Random bytes that are fit for secrets from cluster version 15 on. */
+  /** Random bytes that are fit for secrets. */
   function randomBytes(size: number): Buffer;
   function randomBytes(size: number, done: (error: null, bytes: Buffer) => void): void;
   const randomUUID: typeof crypto.randomUUID;

@@ -130,7 +130,7 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// `rejects = ["sold_out"]`. `schema = r#"{"keys": ["any"]}"#` adds members to the command's object in the schema; with
 /// `waits`, they have to include `blocks`. `OwnCommand` tells what `redis_reply`, `blocks` and `options` declare.
 ///
-/// hostd also calls the command for HTTP requests or by a schedule, from cluster version 13 on:
+/// hostd also calls the command for HTTP requests or by a schedule:
 ///
 /// | argument | meaning |
 /// |---|---|
@@ -492,8 +492,6 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// | `#[references(Customer)]` | At the end of each command, the field is `None` or the primary key of a row of that table. For several fields, put `#[references(Seat, fields = (a, b))]` on the struct. |
 /// | `#[references(Order, on_delete = cascade)]` | Deleting that row deletes this one. `absent` sets the optional fields to `None`. The default is `refuse`. |
 /// | `#[totals(name, sums = (a, b), depth = 1)]` | The index keeps counts, and any `sums`, for the values of its first `depth` fields; by default of all. |
-///
-/// The last five need cluster version 14.
 ///
 /// Fields have the types that `hostd_sdk::Value` lists, and the first paragraph of their doc comments is in the schema.
 /// They are stored by name, and variants by their names in snake case. So it needs no migration to reorder them, to add

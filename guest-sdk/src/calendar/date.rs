@@ -5,7 +5,7 @@ use core::fmt;
 use super::{put_digits, take_field, take_number};
 
 /// A day from 0001-01-01 to 9999-12-31 in the proleptic Gregorian calendar, without a time zone: a birthday, a due date.
-/// Its text is `YYYY-MM-DD`. A plugin that has it in its schema needs cluster version 13.
+/// Its text is `YYYY-MM-DD`.
 ///
 /// ```
 /// use hostd_sdk::{Date, Weekday};

@@ -13,7 +13,7 @@ const DAY_NS: i128 = DAY_SECS as i128 * SECOND_NS;
 /// An instant of the years 1 to 9999, exact to the nanosecond: when an order was placed, when a flight departs.
 ///
 /// Unlike a [`Time`], it keeps its date when the cluster's clock is corrected. [`View::timestamp`](crate::View::timestamp)
-/// is that of the command. A plugin that has it in its schema needs cluster version 13.
+/// is that of the command.
 ///
 /// Its text is RFC 3339. It is read with any offset, and shown in UTC with 0, 3, 6 or 9 decimals. There are no leap seconds.
 ///

@@ -7,7 +7,7 @@ use crate::bindings::hostd::plugin::zones;
 use crate::plugin::import_typed;
 use crate::{Rejection, Result};
 
-/// A time zone of the IANA database. A plugin that uses it needs cluster version 13.
+/// A time zone of the IANA database.
 ///
 /// All errors are `invalid_argument`: an unknown zone, a time such as 25:00, or a result outside the years 1 to 9999.
 ///

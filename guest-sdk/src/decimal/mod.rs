@@ -14,7 +14,7 @@ pub use rounding::Rounding;
 const DIGITS_MAX: u8 = 28;
 const UNITS_MAX: i128 = 10i128.pow(DIGITS_MAX as u32) - 1;
 
-/// An exact number of at most 28 digits, of which `SCALE` follow the point. It needs cluster version 14.
+/// An exact number of at most 28 digits, of which `SCALE` follow the point.
 ///
 /// ```
 /// use hostd_sdk::{Decimal, Rounding, decimal};

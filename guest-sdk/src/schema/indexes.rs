@@ -5,7 +5,7 @@ use super::json::{Json, hex};
 use crate::Value;
 use crate::bindings::hostd::plugin::indexes;
 
-/// Refines an index of the table that is being described. The plugin then imports `indexes`, so that an older cluster refuses it.
+/// Refines an index of the table that is being described. The plugin then imports `indexes`, without which hostd refuses it.
 pub fn refine(types: &mut Types, index: &'static str, ignore_case: &[&str], conditions: &[String]) {
     core::hint::black_box::<fn()>(indexes::require);
     let mut json = Json::default();

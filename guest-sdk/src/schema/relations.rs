@@ -7,7 +7,7 @@ use crate::bindings::hostd::plugin::relations;
 use crate::plugin::import_typed;
 use crate::table::{Declared, Summable};
 
-/// Makes a plugin that contains the caller import `relations`, so that an older cluster refuses it. It calls nothing.
+/// Makes a plugin that contains the caller import `relations`, without which hostd ignores them. It calls nothing.
 fn import_relations() {
     import_typed();
     core::hint::black_box::<fn()>(relations::require);

@@ -202,7 +202,7 @@ impl<R: Row, F, S: Projection> Query<R, F, S> {
         Self::over(self.walk)
     }
 
-    /// The sum of a field, as in `sum_of(|order| order.total)`. `None` counts as zero. It needs cluster version 14.
+    /// The sum of a field, as in `sum_of(|order| order.total)`. `None` counts as zero.
     ///
     /// It is one look-up if the index's `#[totals]` have the answer and there is no [limit](Query::limit). Otherwise the
     /// rows are read. Fails with the code `overflow` if the sum does not fit [its type](Summable::Sum).

@@ -12,7 +12,7 @@ const PROVIDED = {
   "globals/url": /\bURL(SearchParams)?\b/,
   "globals/events": /\b(Event|CustomEvent|EventTarget|AbortController|AbortSignal)\b/,
   "globals/headers": /\bHeaders\b/,
-  // This needs cluster version 13, so the mere word is not enough.
+  // This makes the plugin larger, so the mere word is not enough.
   "globals/subtle": /\.subtle\b|\["subtle"\]|"subtle" in |\bsubtle\b[\w\s,:]*\} =|\bCryptoKey\b/,
   "intl/locale": /\bIntl\b/,
   "intl/tag": /\bIntl\.Locale\b/,
@@ -28,7 +28,7 @@ const PROVIDED = {
 /** @param {string} code The plugin and its packages, without the SDK. */
 export function modulesFor(code) {
   const modules = Object.entries(PROVIDED).flatMap(([module, words]) => (words.test(code) ? [module] : []));
-  // Zones need cluster version 13, so dates in UTC do without them.
+  // Dates in UTC do without the code and the import for zones.
   return modules.includes("intl/date") && /\btimeZone\b/.test(code) ? [...modules, "intl/zone"] : modules;
 }
 

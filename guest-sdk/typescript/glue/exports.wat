@@ -16,7 +16,7 @@
 (global $resets-memory (export "resetsMemory") (mut i32) (i32.const 0))
 (func (export "resets-memory") (result i32) (global.get $resets-memory))
 
-;; Whether hostd does so. An older cluster version does not.
+;; Whether hostd does so.
 (global $is-reset (mut i32) (i32.const 0))
 
 ;; Garbage vanishes after each call from now on, so only a large call collects it.

@@ -43,17 +43,17 @@ export interface PluginOptions {
   summary?: string;
   /** The commands by name. Clients call `forgetSite` as `forget-site`. */
   commands: Record<string, Command>;
-  /** What must be true after every command, named as commands are. With any, it needs cluster version 14. */
+  /** What must be true after every command, named as commands are. */
   invariants?: Record<string, Invariant>;
   /** Who may see and change the rows of its tables: all that `maySee` and `mayChange` have made. */
   ownership?: readonly OwnershipCheck[];
   /** All tables that it uses. */
   tables?: readonly TableDefinition[];
-  /** All declared queries that it uses, by name. With any, it needs cluster version 16. */
+  /** All declared queries that it uses, by name. */
   queries?: Record<string, DeclaredQuery>;
   /** All declared topics that it uses. */
   topics?: readonly TopicKind[];
-  /** All settings that it reads. With any, it needs cluster version 14. */
+  /** All settings that it reads. */
   settings?: readonly Setting[];
   /** All kinds of jobs that it uses. */
   jobs?: readonly JobKind[];
@@ -61,7 +61,7 @@ export interface PluginOptions {
   calls?: readonly (Callee | string)[];
   /** All handlers of responses that it uses. Keep one for as long as requests with it can be pending. */
   handlers?: readonly Handler[];
-  /** Whether it logs its own users in, with `ctx.logIn`. Then it needs cluster version 15. */
+  /** Whether it logs its own users in, with `ctx.logIn`. */
   logins?: boolean;
   /** What is called when a timer is due. */
   wake?: Wake;

@@ -211,7 +211,7 @@ func ClearDatabase()
 //go:wasmimport hostd:plugin/databases@0.1.0 swap
 func SwapDatabases(one, other uint32)
 
-// RequireTyped does nothing. Its import makes an older hostd refuse the plugin.
+// RequireTyped does nothing. Without its import, hostd refuses a plugin with tables or compound types.
 //
 //go:wasmimport hostd:plugin/typed@0.1.0 require
 func RequireTyped()

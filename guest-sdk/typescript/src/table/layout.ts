@@ -14,7 +14,7 @@ import { type Reference, type Totals, checkReferences, checkTotals } from "./rel
 const ABSENT = 0;
 const BY_VALUE = 0xfe;
 
-/** The names of the plugin's `tables`. Without any, it does not import wit/tables.wit, and runs at cluster version 12. */
+/** The names of the plugin's `tables`. Without any, it does not import wit/tables.wit. */
 export const listed = new Set<string>();
 
 export function unlisted({ name }: Layout): never {

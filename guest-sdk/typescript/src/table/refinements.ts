@@ -9,7 +9,7 @@ import { type RecordShape, isAbsent } from "../shape";
 /** What a field must have for its row to be in an index: no value, any value, or exactly this one. */
 export type Condition<T> = (undefined extends T ? "absent" | "present" : never) | { eq: NonNullable<T> };
 
-/** An index that is partial or ignores case. It needs cluster version 15. */
+/** An index that is partial or ignores case. */
 export interface IndexOptions<Row = Record<string, unknown>> {
   /** The fields by which it is sorted. */
   fields: readonly [keyof Row & string, ...(keyof Row & string)[]];

@@ -20,7 +20,7 @@ export interface Totals<Field extends string = string> {
   sums?: readonly Field[];
 }
 
-/** Whether the plugin imports wit/relations.wit. It does only if its schema needs cluster version 14 anyway. */
+/** Whether the plugin imports wit/relations.wit. It does only if its schema needs that. */
 export const relations = { isImported: false };
 
 /** Returns the references as the schema has them. */
