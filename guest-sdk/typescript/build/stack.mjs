@@ -22,7 +22,7 @@ const FIRST_BYTES = 1 << 20;
 /** The second stack comes from the heap when a call needs it. 2 000 levels of `sort` take 3 MiB, more than any other way. */
 const SECOND_BYTES = 4 << 20;
 
-/** All that a program gets if hostd does not show its frames: the stack of cluster version 14 ends soon after this. */
+/** All that a program gets during the build, where no hostd shows its frames. */
 const SHALLOW_BYTES = 160 << 10;
 
 /** What is left after a failed check, for making the error and for code without checks. */
@@ -134,7 +134,7 @@ function trackRejectionsAtLimit(engine, globals) {
  */
 function continueOnSecondStack(engine, globals) {
   const func = interpreter(engine);
-  // A function of its own, or else the interpreter's native frame would grow, and end earlier in cluster version 14.
+  // A function of its own, or else the interpreter's native frame would grow.
   const detour = engine.addFunction(func);
   const parameters = detour.locals.map((_, index) => `(local.get ${index})`).join(" ");
   const names = {
