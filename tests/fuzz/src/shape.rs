@@ -40,7 +40,7 @@ pub const EXPORTS: &[(&str, &str, &str)] = &[
     ("cabi_post_migrate", "i", ""),
     ("cabi_post_migrate-key", "i", ""),
     ("cabi_realloc", "iiii", "i"),
-    ("cabi_realloc_wit_bindgen_0_60_0", "iiii", "i"),
+    ("cabi_realloc_wit_bindgen_0_64_1", "iiii", "i"),
     ("call-packed", "iii", "i"),
     ("cabi_post_call-packed", "i", ""),
     ("shared-buffer", "", "i"),
