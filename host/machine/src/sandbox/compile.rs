@@ -12,7 +12,7 @@ use hostd_schema::{
 };
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, Lift};
-use wit_component::ComponentEncoder;
+use wit_component_pinned::ComponentEncoder;
 
 use super::code::{Runnable, Unlinked};
 use super::compiler::{Attempt, validate};
