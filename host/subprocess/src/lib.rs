@@ -202,3 +202,46 @@ fn enforce(limits: Limits) -> ! {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::hint::black_box;
+
+    use super::*;
+
+    /// The child is this test program, which takes the flag for a part of a test's name.
+    static WORKER: Worker = Worker::new("in_a_child", |input| match input {
+        b"loop" => loop {
+            black_box(0);
+        },
+        b"grow" => {
+            let blocks: Vec<_> = (0..2_000).map(|_| vec![1_u8; 1 << 20]).collect();
+            black_box(blocks).remove(0)
+        }
+        b"abort" => std::process::abort(),
+        _ => input.iter().rev().copied().collect(),
+    });
+
+    #[test]
+    fn work_in_a_child_returns_its_result_or_says_why_it_has_none() {
+        WORKER.serve();
+        let limits = Limits {
+            cpu_seconds: 1,
+            ..Limits::NONE
+        };
+        let failure = |input, limits| WORKER.run(input, limits, &|| false).unwrap_err();
+        // It is larger than a pipe's buffer.
+        let input = [1, 2, 3].repeat(100_000);
+        let output = WORKER.run(&input, Limits::NONE, &|| false).unwrap();
+        assert!(output.ends_with(&[3, 2, 1].repeat(100_000)));
+        assert!(matches!(failure(b"loop", limits), Failure::Time(1)));
+        let limits = Limits {
+            memory_bytes: 50 << 20,
+            ..Limits::NONE
+        };
+        assert!(matches!(failure(b"grow", limits), Failure::Memory(_)));
+        assert!(matches!(failure(b"abort", limits), Failure::Signal(_)));
+        let cancelled = WORKER.run(b"loop", Limits::NONE, &|| true);
+        assert!(matches!(cancelled, Err(Failure::Cancelled)));
+    }
+}

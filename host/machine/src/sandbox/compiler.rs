@@ -253,3 +253,36 @@ fn outline(component: &[u8]) -> (bool, SourceLines) {
     }
     (may_reset, lines)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TRIAL: Attempt<'static> = Attempt::Trial {
+        memory_bytes_max: 1 << 30,
+        is_cancelled: &|| false,
+    };
+
+    #[test]
+    fn a_panic_refuses_a_new_file_and_is_a_fault_for_a_committed_one() {
+        let Err(Error::Failed(cause)) = guarded(|| panic!("no block")) else {
+            panic!("it is no failure")
+        };
+        let [refusal, fault] = [TRIAL, Attempt::Committed].map(|it| it.failure(cause.clone()));
+        assert!(refusal.to_string().ends_with("crashed: no block"));
+        assert!(matches!(refusal, CompileError::Plugin(_)));
+        assert!(matches!(fault, CompileError::Fault(_)));
+    }
+
+    #[test]
+    fn only_a_new_file_has_limits_and_they_grow_with_its_size() {
+        let limits = |attempt: Attempt<'_>, mib: u64| {
+            let limits = attempt.limits(mib << 20);
+            (limits.cpu_seconds / SLOWDOWN, limits.memory_bytes >> 20)
+        };
+        let found = [0, 1, 32].map(|mib| limits(TRIAL, mib));
+        assert_eq!(found, [(15, 512), (45, 640), (300, 1024)]);
+        let none = (u64::MAX / SLOWDOWN, u64::MAX >> 20);
+        assert_eq!(limits(Attempt::Committed, 1), none);
+    }
+}
