@@ -86,7 +86,7 @@ impl From<HistoryError> for Failure {
 
 impl History {
     /// Opens the files of a stopped node. The methods do not change them. But opening repairs a file that was not
-    /// closed properly, unless it is read through [`Untouched`](hostd_replica::Untouched).
+    /// closed properly, and converts a state of format 1, unless it is read through [`Untouched`](hostd_replica::Untouched).
     pub fn open(
         state: impl StorageBackend,
         log: LogDisk,

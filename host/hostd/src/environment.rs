@@ -108,6 +108,11 @@ fn state_error(path: &Path, error: &OpenError, is_verified: bool) -> StartError 
         OpenError::Storage(_) | OpenError::Fault(Fault::Storage(_)) => {
             (format!("{error}. {}", advice::IO_ERROR), false)
         }
+        // `StartError::State` would say that nothing was changed.
+        OpenError::Conversion(_) => {
+            let (path, detail) = (path.parent().unwrap_or(path).to_owned(), error.to_string());
+            return StartError::DataDir { path, detail };
+        }
         _ => (error.to_string(), false),
     };
     StartError::State {

@@ -112,8 +112,6 @@ pub const VERSION_ACCOUNTING: u32 = 13;
 pub const VERSION_PROVIDERS: u32 = 13;
 /// Nodes agree on who uploads to an archive, and a restored cluster names its parent.
 pub const VERSION_BACKUP: u32 = 13;
-/// Nodes write their states in format 2, which an older hostd cannot open.
-pub const VERSION_RUNS: u32 = 13;
 /// A due timer that nothing handles is kept.
 pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
 /// A follower tells the leader the address of a visitor that writes.

@@ -52,6 +52,11 @@ pub enum OpenError {
     /// The disk failed, or the file is in use.
     #[error("{0}")]
     Storage(String),
+    /// The disk is full or has failed while a file of format 1 was converted. The file still has all rows.
+    #[error(
+        "cannot convert the state to format 2: {0}. No data is lost. If the disk is full, free 512 MiB; then try again"
+    )]
+    Conversion(String),
     /// The state is sound, but this build may not apply it.
     #[error(transparent)]
     Fault(#[from] Fault),

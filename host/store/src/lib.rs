@@ -22,7 +22,7 @@
 //! | `row` | keys, values, and the digest of all rows |
 //! | `memtable` | rows in memory, and the write set of a command |
 //! | `lsm` | partitions, runs, blocks and pages |
-//! | `tree` | the rows of one commit, in either format; its private `format1` has the older one and its conversion |
+//! | `tree` | the rows of one commit; its private `format1` converts those of the older format |
 //! | `cache` | recently used rows and ranges |
 //! | `layers` | reads, writes and scans through all layers |
 //! | `database` | the file, its one writer, and the checkpoints that are retained |
@@ -56,7 +56,7 @@ mod tree;
 
 pub use checkpoint::changed::{ChangedCursor, ChangedRows, KeptChanges};
 pub use checkpoint::snapshot::{InstallError, SnapshotReader, Summed, read_rows};
-pub use checkpoint::{Beside, FlushJob, Flushed, Format, Frozen};
+pub use checkpoint::{Beside, FlushJob, Flushed, Frozen};
 pub use compaction::Maintenance;
 pub use database::erasure::{ErasureProgress, StoreErasure};
 pub use database::options::{StateFile, StoreOptions};

@@ -46,8 +46,6 @@ pub struct StoreMetrics {
     pub garbage_bytes: u64,
     /// What merges have written.
     pub merged_bytes: u64,
-    /// The format that all rows have reached.
-    pub format: u32,
 }
 
 /// The use of one cache.

@@ -620,11 +620,6 @@ fn check_values_of_a8cfe39(cluster: &Cluster, is_backup: bool) -> Result<()> {
     Ok(())
 }
 
-fn has_format_2(cluster: &Cluster, id: u64) -> Result<bool> {
-    let page = get(&cluster.address(id)?, "/metrics")?.text();
-    Ok(page.lines().any(|line| line == "hostd_state_format 2"))
-}
-
 #[test]
 fn data_and_backup_of_a8cfe39_are_whole() {
     story_with(&[], 0, |cluster| {
@@ -632,16 +627,9 @@ fn data_and_backup_of_a8cfe39_are_whole() {
         check_values_of_a8cfe39(&restore(cluster)?, true)?;
         start(cluster, 28_020)?;
         check_values_of_a8cfe39(cluster, false)?;
-        // This makes a checkpoint, with which the conversion begins.
         cluster.compare_digests()?;
-        for id in 1..=3 {
-            wait_for("the state is converted", WAIT_TIMEOUT, || {
-                has_format_2(cluster, id).unwrap_or(false)
-            })?;
-        }
         cluster.node(1)?.kill()?;
         cluster.restart(1)?;
-        ensure!(has_format_2(cluster, 1)?);
         line_is(&mut Resp::to(cluster, 1)?, "STRLEN wide", ":300003")?;
         cluster.wait_voters(3)?;
         cluster.compare_digests()?;

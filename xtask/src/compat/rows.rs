@@ -1,18 +1,12 @@
-//! Rows that a release writes, and that today's nodes must have after they have converted their states.
-
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
+//! Rows that a release writes, and that today's nodes must have after an upgrade.
 
 use anyhow::{Result, ensure};
+use cluster_tests::Cluster;
 use cluster_tests::resp::{Resp, command};
-use cluster_tests::{Cluster, WAIT_TIMEOUT, wait_for};
 
-/// Together they have 40 MiB: more than a log keeps, and several steps of a conversion.
+/// Together they have 40 MiB: more than a log keeps.
 const BATCHES: usize = 80;
 const BATCH_ROWS: usize = 128;
-
-/// The metric of a node whose rows all have today's format.
-const CONVERTED: &str = "hostd_state_format 2";
 
 fn keys(batch: usize) -> impl Iterator<Item = String> {
     (0..BATCH_ROWS).map(move |row| format!("row:{row}:{batch}"))
@@ -50,24 +44,4 @@ pub(super) fn check(cluster: &Cluster) -> Result<()> {
         }
     }
     Ok(())
-}
-
-pub(super) fn wait_for_conversion(cluster: &Cluster) -> Result<()> {
-    for id in cluster.ids() {
-        let address = cluster.address(id)?;
-        wait_for(&format!("node {id} has {CONVERTED}"), WAIT_TIMEOUT, || {
-            metrics(&address).is_ok_and(|page| page.lines().any(|line| line == CONVERTED))
-        })?;
-    }
-    Ok(())
-}
-
-fn metrics(address: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
-    let request = format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes())?;
-    let mut page = String::new();
-    stream.read_to_string(&mut page)?;
-    Ok(page)
 }

@@ -87,8 +87,7 @@ fn upgrade(
         versions(cluster).is_ok_and(|versions| versions == [newest; 3])
     })?;
     restart(cluster, &mut load, 1, signal, today)?;
-    rows::wait_for_conversion(cluster)?;
-    // This node then has the rows only in its converted file, and in no cache.
+    // This node then has the rows only in its file, and in no cache.
     restart(cluster, &mut load, 2, signal, today)?;
     rows::check(cluster)?;
     save_snapshot(cluster, 2, &old, today)?;

@@ -68,7 +68,7 @@ pub struct Diagnosis {
 }
 
 impl StoppedNode<'_> {
-    /// The state is verified completely, so a damaged disk shows here. What the machine writes stays in memory.
+    /// The state is verified completely, so a damaged disk shows here. What the machine writes does not reach the file.
     fn open(&self) -> Result<(History, Machine), HistoryError> {
         let state = Untouched::open(&self.directory.join(STATE_FILE))?;
         let mut history = open(state, self.directory, self.id, Arc::clone(&self.engine))?;
@@ -205,7 +205,7 @@ impl StoppedNode<'_> {
         };
         if diagnosis.cluster_version < VERSION_SKIPS {
             return refuse(
-                "the cluster's version is too old for a skip. Go back to the previous hostd, or save a snapshot",
+                "the cluster's version is too old for a skip. Start the nodes with hostd 0.7.0, or save a snapshot",
             );
         }
         for file in fs::read_dir(self.directory)? {

@@ -32,11 +32,6 @@ pub(super) fn encode(store: &StoreMetrics, page: &mut Page<'_>) -> fmt::Result {
         of_caches(|cache| cache.bytes).into_iter().chain([indexes]),
     )?;
     page.gauge(
-        "state_format",
-        "The format that all rows on disk have reached",
-        store.format.into(),
-    )?;
-    page.gauge(
         "state_runs_max",
         "Sorted runs of the range of keys that has the most",
         store.runs_max,

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_BACKUP, VERSION_RUNS};
-use hostd_protocol::{EngineIdentity, Revision};
+use hostd_protocol::Revision;
+use hostd_protocol::cluster_version::VERSION_BACKUP;
 use hostd_store::{
-    Checkpoint, FlushJob, Flushed, Format, Frozen, InstallError, Key, Layers, Row, SnapshotReader,
-    Table, decode,
+    Checkpoint, FlushJob, Flushed, Frozen, InstallError, Layers, SnapshotReader, Table,
 };
 
 use super::{Durable, Machine};
@@ -14,7 +13,7 @@ use crate::outbox::endpoints::Pauses;
 use crate::plugins::catalogue::Catalogue;
 use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::state::State;
-use crate::state::system::{BOOTSTRAP, Bootstrap, ENGINE, PARENT};
+use crate::state::system::{Bootstrap, PARENT};
 use crate::{Fault, Position};
 
 /// A state between two checkpoints, to which [`Machine::return_to`] goes back.
@@ -53,13 +52,12 @@ impl Machine {
         deliveries::sweep(&mut state.layers, now, SWEPT_BY_CHECKPOINT, revision)?;
         state.system.save(&mut state.layers, revision);
         let follows = state.checkpoint.replace(position.index).unwrap_or(0);
-        let format = format_for(state.system.cluster_version());
         let cut = state.erasure.cut_at(position.index);
         let erased = cut.map_or(0, |cut| cut.entries.index + 1);
-        let past = self.collector.save(follows, position.index, format, erased);
+        let past = self.collector.save(follows, position.index, erased);
         self.frozen_membership.clone_from(&state.system.membership);
         let layers = &mut state.layers;
-        let mut job = FlushJob::new(&self.store, layers, position, format, past);
+        let mut job = FlushJob::new(&self.store, layers, position, past);
         let kept = self.kept_changes.clone();
         job.keep = kept.map(|kept| (kept, state.system.running.time));
         Ok(job)
@@ -168,7 +166,7 @@ impl Machine {
         let load = |rows, checkpoint: &Checkpoint| {
             Ok((State::load(&self.engine, rows, checkpoint)?, *checkpoint))
         };
-        let (state, checkpoint) = self.store.install(expected, chunks, format_of, load)?;
+        let (state, checkpoint) = self.store.install(expected, chunks, load)?;
         self.durable = Durable::new(&checkpoint, state.system.membership.clone());
         self.state = state;
         self.instances.clear();
@@ -239,33 +237,10 @@ impl Machine {
         system.set_membership(membership, layers, revision);
         // The old cluster may have sent these requests, and later ones that the new one will make again.
         let is_paused = Pauses::after_restore(layers, revision)?;
-        let format = format_for(system.cluster_version());
         // The new cluster has had no watchers.
-        FlushJob::new(&self.store, layers, position, format, None).run()?;
+        FlushJob::new(&self.store, layers, position, None).run()?;
         Ok(is_paused)
     }
-}
-
-/// The format for a state in this cluster version.
-fn format_for(version: u32) -> Format {
-    if version >= VERSION_RUNS {
-        Format::Runs
-    } else {
-        Format::Table
-    }
-}
-
-/// The format for a snapshot that begins with these rows.
-fn format_of(rows: &[(Key, Row)]) -> Result<Format, Fault> {
-    let value = |name: &[u8]| {
-        let key = Table::System.key(&[name]);
-        rows.iter().find(|it| it.0 == key).map(|it| &it.1.value)
-    };
-    Ok(format_for(match (value(ENGINE), value(BOOTSTRAP)) {
-        (Some(engine), _) => decode::<EngineIdentity>(engine)?.rules,
-        (None, Some(bootstrap)) => decode::<Bootstrap>(bootstrap)?.engine.rules,
-        (None, None) => 0,
-    }))
 }
 
 #[cfg(test)]
@@ -294,7 +269,7 @@ mod tests {
             let mut system = System::load(&layers).unwrap();
             system.bootstrap(bootstrap, &mut layers, Revision::default());
             let position = Position { term: 1, index: 1 };
-            let job = FlushJob::new(&store, &mut layers, position, Format::Runs, None);
+            let job = FlushJob::new(&store, &mut layers, position, None);
             let checkpoint = job.run().unwrap().checkpoint;
             let engine = Engine::new().unwrap();
             State::load(&engine, store.base(), &checkpoint).map(|_| ())

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 
 use hostd_protocol::Revision;
-use hostd_store::{ChangedRows, FlushJob, Format, InstallError, Layers, Store, StoreOptions};
+use hostd_store::{ChangedRows, FlushJob, InstallError, Layers, Store, StoreOptions};
 use redb::StorageBackend;
 
 use super::Machine;
@@ -58,7 +58,7 @@ impl Rebuild {
         chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
     ) -> Result<(), InstallError> {
         let store = &self.source.store;
-        store.install(position, chunks, |_| Ok(Format::Runs), |_, _| Ok(()))?;
+        store.install(position, chunks, |_, _| Ok(()))?;
         self.pending = None;
         Ok(())
     }
@@ -90,13 +90,7 @@ impl Rebuild {
         let Some((mut layers, position, digest)) = self.pending.take() else {
             return Ok(());
         };
-        let job = FlushJob::new(
-            &self.source.store,
-            &mut layers,
-            position,
-            Format::Runs,
-            None,
-        );
+        let job = FlushJob::new(&self.source.store, &mut layers, position, None);
         if job.run()?.checkpoint.digest != digest {
             return Err(Fault::Corrupt(format!(
                 "the rows do not add up to the digest of checkpoint {}",

@@ -5,7 +5,7 @@
 use std::io;
 use std::sync::Arc;
 
-use hostd_store::{FlushJob, Format, Store, StoreOptions};
+use hostd_store::{FlushJob, Store, StoreOptions};
 use redb::StorageBackend;
 
 use super::Machine;
@@ -46,7 +46,7 @@ impl Spill {
             if let Some(rows) = machine.snapshot()? {
                 let position = rows.position();
                 let chunks = rows.map(|chunk| chunk.map_err(io::Error::other));
-                let copied = store.install(position, chunks, |_| Ok(Format::Runs), |_, _| Ok(()));
+                let copied = store.install(position, chunks, |_, _| Ok(()));
                 copied.map_err(failed)?;
             }
             *self = Self::Begun(store);
@@ -54,7 +54,7 @@ impl Spill {
         if let (Self::Begun(store), Some(position)) = (&*self, machine.position()) {
             let layers = &mut machine.state.layers;
             layers.unfreeze();
-            let flushed = FlushJob::new(store, layers, position, Format::Runs, None).run()?;
+            let flushed = FlushJob::new(store, layers, position, None).run()?;
             (layers.base, layers.frozen) = (flushed.base, None);
             store.retained.forget_before(u64::MAX);
             // The last view has the changes too.

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use hostd_protocol::{Changed, Revision, codec};
-use hostd_store::{BESIDE, Beside, Format, decode_first};
+use hostd_store::{BESIDE, Beside, decode_first};
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
@@ -26,8 +26,8 @@ const KEYS: u64 = 1 << 63;
 /// of the next power of two, so this fills 64 KiB well.
 const CHUNK_BYTES: usize = 60 << 10;
 
-/// In format 2, a longer chunk is stored in pieces of this size and a last, shorter one. A piece fills its page, while a
-/// whole chunk can leave half of it empty.
+/// A longer chunk is stored in pieces of this size and a last, shorter one. A piece fills its page, while a
+/// whole chunk can leave half of it empty. A file that was converted from format 1 can have whole chunks of any size.
 const PIECE_BYTES: usize = (16 << 10) - 64;
 
 /// Size of the checksum at the start of a chunk.
@@ -47,7 +47,6 @@ struct NewPast {
     /// Index of the previous checkpoint; 0 for none.
     follows: u64,
     unsaved: Unsaved,
-    format: Format,
     /// The changes of the entries before this index are erased.
     erased: u64,
 }
@@ -67,21 +66,14 @@ struct Head {
 
 impl Collector {
     /// Takes the changes between the checkpoint at `follows` and the one at `index`, which saves them if they are kept.
-    pub(crate) fn save(
-        &mut self,
-        follows: u64,
-        index: u64,
-        format: Format,
-        erased: u64,
-    ) -> Option<Beside> {
+    pub(crate) fn save(&mut self, follows: u64, index: u64, erased: u64) -> Option<Beside> {
         let unsaved = self.take_unsaved(index)?;
         let new = NewPast {
             follows,
             unsaved,
-            format,
             erased,
         };
-        let feed = self.feed.as_ref().filter(|_| format == Format::Runs);
+        let feed = self.feed.as_ref();
         if let Some(feed) = feed {
             feed.keys.erase_before(erased);
         }
@@ -121,7 +113,6 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
     let NewPast {
         follows,
         unsaved,
-        format,
         erased,
     } = new;
     let continued = {
@@ -149,7 +140,7 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
     let mut bytes = 0;
     for changed in &unsaved.changed {
         if !chunk.is_empty() && bytes + changed.size_bytes() > CHUNK_BYTES {
-            append(&mut table, &mut head, &chunk, *format)?;
+            append(&mut table, &mut head, &chunk)?;
             chunk.clear();
             bytes = 0;
         }
@@ -157,17 +148,15 @@ fn save(transaction: &WriteTransaction, index: u64, new: &NewPast) -> Result<(),
         bytes += changed.size_bytes();
     }
     if !chunk.is_empty() {
-        append(&mut table, &mut head, &chunk, *format)?;
+        append(&mut table, &mut head, &chunk)?;
     }
     head.until = index;
     drop_oldest(&mut table, &mut head, unsaved.bytes_max)?;
     erase_before(&mut table, &mut head, Revision::start_of(*erased))?;
     let mut bytes = codec::encode(&head);
-    // A file of format 2 is not verified when it is opened.
-    if *format == Format::Runs {
-        let hash = blake3::hash(&bytes);
-        bytes.extend_from_slice(&hash.as_bytes()[..CHECK_BYTES]);
-    }
+    // A large file is not verified when it is opened.
+    let hash = blake3::hash(&bytes);
+    bytes.extend_from_slice(&hash.as_bytes()[..CHECK_BYTES]);
     table.insert(0, bytes.as_slice())?;
     Ok(())
 }
@@ -176,18 +165,14 @@ fn append(
     table: &mut redb::Table<'_, u64, &'static [u8]>,
     head: &mut Head,
     changed: &[&LazyChanged],
-    format: Format,
 ) -> Result<(), Fault> {
     let chunk = sealed(changed);
-    let is_split = format == Format::Runs && chunk.len() > PIECE_BYTES;
-    let step = if is_split {
-        PIECE_BYTES
-    } else {
-        chunk.len() + 1
-    };
     // The last piece may be empty.
-    for start in (0..=chunk.len()).step_by(step) {
-        table.insert(head.next, &chunk[start..chunk.len().min(start + step)])?;
+    for start in (0..=chunk.len()).step_by(PIECE_BYTES) {
+        table.insert(
+            head.next,
+            &chunk[start..chunk.len().min(start + PIECE_BYTES)],
+        )?;
         head.next += 1;
     }
     head.bytes += chunk.len() as u64;
@@ -312,6 +297,7 @@ pub(crate) fn load(database: &Database, index: u64) -> Result<Past, Fault> {
 fn head(bytes: Option<&[u8]>) -> Option<Head> {
     let (head, check) = decode_first::<Head>(bytes?).ok()?;
     let hash = blake3::hash(&codec::encode(&head));
+    // A head of format 1 has no checksum.
     (check.is_empty() || *check == hash.as_bytes()[..CHECK_BYTES]).then_some(head)
 }
 
@@ -379,7 +365,6 @@ mod tests {
                 &NewPast {
                     follows,
                     unsaved,
-                    format: Format::Runs,
                     erased: 0,
                 },
             )
@@ -452,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_of_both_formats_are_read_wherever_they_end() {
+    fn whole_and_split_chunks_are_read_wherever_they_end() {
         let disk = Disk::new();
         let transaction = disk.0.begin_write().unwrap();
         let mut table = transaction.open_table(PAST).unwrap();
@@ -468,13 +453,14 @@ mod tests {
             .flat_map(|end| end - 40..end)
         {
             let change = LazyChanged::from(changed(1, bytes));
-            for format in [Format::Table, Format::Runs] {
-                let mut number = head.next;
-                append(&mut table, &mut head, &[&change], format).unwrap();
-                // hostd 0.3.0 reads only whole chunks.
-                assert!(format == Format::Runs || head.next == number + 1);
+            let (whole, mut number) = (sealed(&[&change]), head.next);
+            table.insert(head.next, &*whole).unwrap();
+            head.next += 1;
+            let split = head.next;
+            append(&mut table, &mut head, &[&change]).unwrap();
+            for next in [split, head.next] {
                 let chunk = read_chunk(&table, &mut number).unwrap();
-                assert_eq!((number, chunk), (head.next, Some(sealed(&[&change]))));
+                assert_eq!((number, chunk.as_ref()), (next, Some(&whole)));
             }
         }
     }

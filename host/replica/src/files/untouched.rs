@@ -1,7 +1,7 @@
-//! Opens a file for reading only. Writes stay in memory.
+//! Opens a file for reading only. Writes stay in memory, or in a temporary file.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet},
     fs::File,
     io,
     os::unix::fs::FileExt,
@@ -16,10 +16,12 @@ use super::backend::lock;
 
 const PAGE_BYTES: usize = 4096;
 
+/// Written pages that stay in memory: 256 MiB. The conversion of an old state writes all of its rows.
+const MEMORY_PAGES_MAX: usize = if cfg!(test) { 2 } else { 1 << 16 };
+
 type Page = [u8; PAGE_BYTES];
 
-/// A file that is never changed. Writes stay in memory, so a database that was not closed properly
-/// is repaired only there.
+/// A file that is never changed. Writes are kept elsewhere, so a database is repaired or converted only there.
 #[derive(Debug)]
 pub struct Untouched {
     file: Option<File>,
@@ -33,7 +35,45 @@ pub struct Untouched {
 #[derive(Debug)]
 struct Written {
     length: u64,
-    pages: BTreeMap<u64, Box<Page>>,
+    /// By number. `None` if the page is in `overflow`.
+    pages: BTreeMap<u64, Option<Box<Page>>>,
+    /// A sparse file without a name, in which pages have their own offsets.
+    overflow: Option<File>,
+}
+
+impl Written {
+    fn new(length: u64) -> Mutex<Self> {
+        Mutex::new(Self {
+            length,
+            pages: BTreeMap::new(),
+            overflow: None,
+        })
+    }
+
+    /// Keeps the first version of a page.
+    fn add(&mut self, number: u64, page: &Page) -> io::Result<()> {
+        let in_memory = (self.pages.len() < MEMORY_PAGES_MAX).then(|| Box::new(*page));
+        if in_memory.is_none() {
+            self.write_overflow(number * PAGE_BYTES as u64, page)?;
+        }
+        self.pages.insert(number, in_memory);
+        Ok(())
+    }
+
+    fn write_overflow(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let failed = |error: io::Error| {
+            let text = format!(
+                "cannot write to {}: {error}; name another directory in TMPDIR",
+                std::env::temp_dir().display()
+            );
+            io::Error::new(error.kind(), text)
+        };
+        let file = match &mut self.overflow {
+            Some(file) => file,
+            none => none.insert(tempfile::tempfile().map_err(failed)?),
+        };
+        file.write_all_at(data, offset).map_err(failed)
+    }
 }
 
 impl Untouched {
@@ -56,10 +96,7 @@ impl Untouched {
             file,
             masked: None,
             file_bytes: length,
-            written: Mutex::new(Written {
-                length,
-                pages: BTreeMap::new(),
-            }),
+            written: Written::new(length),
         })
     }
 
@@ -70,10 +107,7 @@ impl Untouched {
             file: None,
             masked: Some((file, shown)),
             file_bytes: length,
-            written: Mutex::new(Written {
-                length,
-                pages: BTreeMap::new(),
-            }),
+            written: Written::new(length),
         })
     }
 
@@ -126,8 +160,11 @@ impl StorageBackend for Untouched {
         }
         self.read_file(offset, out)?;
         for (number, within, part) in pages(offset, out.len()) {
-            if let Some(page) = written.pages.get(&number) {
-                out[part].copy_from_slice(&page[within]);
+            let at = offset + part.start as u64;
+            match (written.pages.get(&number), &written.overflow) {
+                (Some(Some(page)), _) => out[part].copy_from_slice(&page[within]),
+                (Some(None), Some(file)) => file.read_exact_at(&mut out[part], at)?,
+                _ => {}
             }
         }
         Ok(())
@@ -145,15 +182,17 @@ impl StorageBackend for Untouched {
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         for (number, within, part) in pages(offset, data.len()) {
-            let page = match written.pages.entry(number) {
-                Entry::Occupied(page) => page.into_mut(),
-                Entry::Vacant(place) => {
-                    let mut page = Box::new([0; PAGE_BYTES]);
-                    self.read_file(number * PAGE_BYTES as u64, page.as_mut_slice())?;
-                    place.insert(page)
+            let at = offset + part.start as u64;
+            match written.pages.get_mut(&number) {
+                Some(Some(page)) => page[within].copy_from_slice(&data[part]),
+                Some(None) => written.write_overflow(at, &data[part])?,
+                None => {
+                    let mut page = [0; PAGE_BYTES];
+                    self.read_file(number * PAGE_BYTES as u64, &mut page)?;
+                    page[within].copy_from_slice(&data[part]);
+                    written.add(number, &page)?;
                 }
-            };
-            page[within].copy_from_slice(&data[part]);
+            }
         }
         Ok(())
     }
@@ -177,9 +216,12 @@ mod tests {
         let file = Untouched::open(&path).unwrap();
         file.set_len(20_000).unwrap();
         file.write(4_000, &[7; 9_000]).unwrap();
+        file.write(8_100, &[8; 200]).unwrap();
+        assert!(file.written.lock().overflow.is_some());
         let mut expected = before.clone();
         expected.resize(20_000, 0);
         expected[4_000..13_000].fill(7);
+        expected[8_100..8_300].fill(8);
         let mut read = vec![0; 19_999];
         file.read(1, &mut read).unwrap();
         assert_eq!(read, expected[1..]);

@@ -89,7 +89,7 @@ impl RangeCache {
         tree: &Tree,
     ) -> Result<Option<Excerpt>, Fault> {
         let mut ranges = self.ranges.lock();
-        if !ranges.admits() || tree.has_legacy() {
+        if !ranges.admits() {
             return Ok(None);
         }
         let Range { start, end } = ranges.unknown(key, reverse);

@@ -204,14 +204,14 @@ impl RowCache {
     }
 
     /// Replaces the rows that the checkpoint `number` has changed. Call this before anybody reads that checkpoint, and
-    /// after its commit, so that a failed one leaves no trace. `hashes` has those of the first changes, or of all.
+    /// after its commit, so that a failed one leaves no trace. `hashes` has one for each change.
     pub(crate) fn update(&self, number: u32, changes: &[(Key, Change)], hashes: &[RowHash]) {
         for shard in &self.shards {
             shard.lock().newest = number;
         }
         for (batch, changes) in changes.chunks(BATCH_CHANGES).enumerate() {
             self.visit(changes, |shard, at, key| {
-                let hash = hashes.get(batch * BATCH_CHANGES + at).unwrap_or(&NO_HASH);
+                let hash = &hashes[batch * BATCH_CHANGES + at];
                 shard.update(key, changes[at].1.as_ref(), hash);
             });
         }
@@ -476,17 +476,17 @@ mod tests {
         let row_cache = RowCache::default();
         let change = |key: &[u8], row| vec![(Key::from(key), row)];
         row_cache.add(Sought::new(b"a"), 0, None);
-        row_cache.update(1, &change(b"a", row(1)), &[]);
-        row_cache.update(2, &change(b"a", row(2)), &[]);
+        row_cache.update(1, &change(b"a", row(1)), &[NO_HASH]);
+        row_cache.update(2, &change(b"a", row(2)), &[NO_HASH]);
         assert_eq!(size(&row_cache, b"a", 1), None);
         assert_eq!(size(&row_cache, b"a", 2), Some(Some(2)));
         row_cache.add(Sought::new(b"b"), 1, row(1).as_ref());
         assert_eq!(size(&row_cache, b"b", 2), None, "it may have changed since");
         row_cache.add(Sought::new(b"b"), 2, None);
-        row_cache.update(3, &change(b"a", None), &[]);
+        row_cache.update(3, &change(b"a", None), &[NO_HASH]);
         assert_eq!(size(&row_cache, b"a", 3), Some(None));
         assert_eq!(size(&row_cache, b"b", 3), Some(None));
-        row_cache.update(4, &change(b"b", row(VALUE_BYTES_MAX + 1)), &[]);
+        row_cache.update(4, &change(b"b", row(VALUE_BYTES_MAX + 1)), &[NO_HASH]);
         assert_eq!(size(&row_cache, b"b", 4), None, "too large");
     }
 
@@ -499,12 +499,11 @@ mod tests {
                 revision: Revision::start_of(number.into()),
                 value: vec![number as u8; bytes].into(),
             });
-            // Format 1 gives no hashes.
-            let given = (number != 3).then_some([number as u8; 32]);
+            let hash = [number as u8; 32];
             let changes = [(key.clone(), change.clone())];
-            row_cache.update(number, &changes, given.as_slice());
+            row_cache.update(number, &changes, &[hash]);
             let summary = change.as_ref().map(|row| Summary {
-                hash: given.unwrap_or_else(|| row.hash(&key)),
+                hash,
                 value_bytes: row.value.len(),
             });
             assert_eq!(row_cache.summaries(&changes), [Some(summary)]);
@@ -547,7 +546,7 @@ mod tests {
         let (row_cache, key) = (RowCache::default(), Table::Request.key(&[b"a"]));
         for (number, change) in [(1, row(1)), (2, None)] {
             row_cache.add(Sought::new(&key), number - 1, None);
-            row_cache.update(number, &[(key.clone(), change)], &[]);
+            row_cache.update(number, &[(key.clone(), change)], &[NO_HASH]);
             assert_eq!(size(&row_cache, &key, number), None);
         }
     }

@@ -9,12 +9,8 @@ use hostd_protocol::{TimeNs, codec, entry::CheckpointDigest};
 use parking_lot::Mutex;
 use serde_bytes::Bytes;
 
-use crate::lsm::{DISK_PAGE_BYTES, Run, row_bytes, visit_run};
-use crate::memtable::versions::Change;
-use crate::{Fault, Key, Position, Revision};
-
-/// Rows of format 1 are kept in memory, where a byte counts as so many on disk.
-const MEMORY_FACTOR: u64 = 8;
+use crate::lsm::{DISK_PAGE_BYTES, Run, visit_run};
+use crate::{Fault, Position, Revision};
 
 /// Agreed digests that are remembered beyond those of the kept rows.
 const AGREED_MIN: usize = 256;
@@ -30,8 +26,6 @@ pub struct ChangedRows {
     /// Digest of the whole state there.
     pub digest: [u8; 32],
     pub(crate) runs: Vec<Arc<Run>>,
-    /// The rows that went to the table of format 1. Their keys follow those of the runs.
-    pub(crate) rest: Vec<(Key, Change)>,
 }
 
 /// How far [`ChangedRows`] were encoded.
@@ -39,7 +33,6 @@ pub struct ChangedRows {
 pub struct ChangedCursor {
     run: usize,
     key: Vec<u8>,
-    rest: usize,
 }
 
 /// The length of the prefix that a key shares with the one before, the rest of the key, and the row unless it was removed.
@@ -48,10 +41,7 @@ type Encoded<'a> = (usize, &'a Bytes, Option<(Revision, &'a Bytes)>);
 impl ChangedRows {
     fn kept_bytes(&self) -> u64 {
         let pages = self.runs.iter().map(|run| &run.record.pages);
-        let rest = self.rest.iter();
-        let rest = rest.map(|(key, row)| row_bytes(key, row.as_ref().map(|it| it.value.len())));
         DISK_PAGE_BYTES * pages.map(|it| it.end - it.start).sum::<u64>()
-            + MEMORY_FACTOR * rest.sum::<u64>()
     }
 
     /// Appends the next rows to `out` until it has `bytes`, at least one. Returns whether they were the last.
@@ -80,12 +70,6 @@ impl ChangedRows {
                 return Ok(false);
             }
             at.run += 1;
-        }
-        while let Some((key, row)) = self.rest.get(at.rest) {
-            if !add(key, row.as_ref().map(|row| (row.revision, &*row.value))) {
-                return Ok(false);
-            }
-            at.rest += 1;
         }
         Ok(true)
     }

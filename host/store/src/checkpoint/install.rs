@@ -2,16 +2,10 @@
 
 use std::sync::Arc;
 
-use redb::ReadableDatabase;
-
-use crate::database::{BESIDE, Writer, begin, optional};
-use crate::lsm::{PAGES, PageWriter, Partition, RunWriter, partition_bytes, row_bytes};
+use crate::database::{BESIDE, Writer, begin};
+use crate::lsm::{PageWriter, Partition, RunWriter, partition_bytes, row_bytes};
 use crate::tree::Tree;
-use crate::{
-    Base, Checkpoint, Fault, Format, InstallError, Key, Position, Row, Store, Table, read_rows,
-};
-
-type FormatOf = fn(&[(Key, Row)]) -> Result<Format, Fault>;
+use crate::{Base, Checkpoint, Fault, InstallError, Key, Position, Row, Store, read_rows};
 
 impl Store {
     /// Goes back to the state before the first entry. Only for a scratch file: the position on disk stays wrong until the
@@ -22,14 +16,13 @@ impl Store {
         let position = Position { term: 0, index: 0 };
         let chunks = crate::SnapshotReader::new(rows, position, checkpoint.digest);
         let chunks = chunks.map(|chunk| chunk.map_err(std::io::Error::other));
-        let rows = self.install(position, chunks, |_| Ok(Format::Runs), |rows, _| Ok(rows));
+        let rows = self.install(position, chunks, |rows, _| Ok(rows));
         let rows = rows.map_err(std::io::Error::other)?;
         self.retained.reset_to(rows, checkpoint);
         Ok(())
     }
 
-    /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows. `format` is given the
-    /// first rows, which include all of [`Table::System`].
+    /// Replaces the state by the snapshot of the checkpoint at `expected`, if `load` accepts its rows.
     ///
     /// # Errors
     /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot.
@@ -37,7 +30,6 @@ impl Store {
         &self,
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-        format: FormatOf,
         load: impl FnOnce(Arc<Base>, &Checkpoint) -> Result<T, Fault>,
     ) -> Result<T, InstallError> {
         let mut writer = self.writer();
@@ -46,7 +38,7 @@ impl Store {
         // An earlier attempt may have left rows.
         writer.drop_incoming()?;
         let received = writer
-            .receive(expected, chunks, format)
+            .receive(expected, chunks)
             .and_then(|(base, checkpoint)| {
                 Ok((load(Arc::clone(&base), &checkpoint)?, base, checkpoint))
             });
@@ -68,19 +60,17 @@ impl Writer {
         &self,
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
-        format_of: FormatOf,
     ) -> Result<(Arc<Base>, Checkpoint), InstallError> {
         let unit = self.options.unit_bytes;
         let mut tree = self.tree().emptied();
-        let (mut rows, mut space, mut format) = (Vec::new(), unit, None);
+        let (mut rows, mut space) = (Vec::new(), unit);
         let mut write = |rows: &[(Key, Row)]| -> Result<u64, Fault> {
-            let known = format.map_or_else(|| format_of(rows), Ok)?;
-            self.write_received(&mut tree, *format.insert(known), rows)?;
+            self.write_received(&mut tree, rows)?;
             Ok(partition_bytes(&tree.partitions, unit).max(4 * unit))
         };
         let mut received = 0;
         let summed = read_rows(expected, chunks, |key, row, _| {
-            if space == 0 && key.first() != Some(&(Table::System as u8)) {
+            if space == 0 {
                 space = write(&rows)?;
                 rows.clear();
             }
@@ -91,62 +81,40 @@ impl Writer {
             Ok(())
         })?;
         write(&rows)?;
-        if format == Some(Format::Table) {
-            let transaction = self.database.begin_read().map_err(Fault::from)?;
-            tree.open_incoming(&transaction, summed.digest)?;
-        } else {
-            let written: u64 = tree.partitions.iter().map(|it| it.live_bytes).sum();
-            assert_eq!(
-                written, received,
-                "the rows of a snapshot have changed their size"
-            );
-        }
+        let written: u64 = tree.partitions.iter().map(|it| it.live_bytes).sum();
+        assert_eq!(
+            written, received,
+            "the rows of a snapshot have changed their size"
+        );
         Ok((Base::new(tree), Checkpoint::new(expected, summed.digest)))
     }
 
     /// Commits the next rows. No record names them yet.
-    fn write_received(
-        &self,
-        tree: &mut Tree,
-        format: Format,
-        rows: &[(Key, Row)],
-    ) -> Result<(), Fault> {
+    fn write_received(&self, tree: &mut Tree, rows: &[(Key, Row)]) -> Result<(), Fault> {
         let transaction = begin(&self.database)?;
-        if format == Format::Table {
-            Tree::write_incoming(&transaction, rows)?;
-        } else {
-            let mut out = PageWriter::new(&transaction, &tree.pages)?;
-            let mut run = RunWriter::new(&mut out);
-            for (key, row) in rows {
-                run.push(key, Some((row.revision, &row.value)))?;
-            }
-            let first = rows.first().filter(|_| !tree.partitions.is_empty());
-            let start = first.map(|(key, _)| key.clone()).unwrap_or_default();
-            tree.partitions.push(Partition::of(start, run.finish()?));
+        let mut out = PageWriter::new(&transaction, &tree.pages)?;
+        let mut run = RunWriter::new(&mut out);
+        for (key, row) in rows {
+            run.push(key, Some((row.revision, &row.value)))?;
         }
+        let first = rows.first().filter(|_| !tree.partitions.is_empty());
+        let start = first.map(|(key, _)| key.clone()).unwrap_or_default();
+        tree.partitions.push(Partition::of(start, run.finish()?));
+        drop(out);
         transaction.commit()?;
-        let pages = optional(&self.database.begin_read()?, PAGES)?;
-        tree.pages.set_table(pages);
-        Ok(())
+        self.read_last_commit(tree)
     }
 
     fn take_received(&self, base: Arc<Base>, checkpoint: Checkpoint) -> Result<(), Fault> {
-        let mut tree = Tree::clone(&base.tree.load());
         let transaction = begin(&self.database)?;
-        tree.accept_incoming(&transaction)?;
         transaction.delete_table(BESIDE)?;
-        self.commit(transaction, &checkpoint, &mut tree)?;
-        base.tree.store(tree.into());
+        self.commit(transaction, &checkpoint, &base.tree.load())?;
         self.retained.reset_to(base, checkpoint);
         Ok(())
     }
 
     fn drop_incoming(&mut self) -> Result<(), Fault> {
         while self.delete_unused()? {}
-        let transaction = begin(&self.database)?;
-        if Tree::delete_incoming(&transaction)? {
-            transaction.commit()?;
-        }
         Ok(())
     }
 }

@@ -24,22 +24,12 @@ use changed::{ChangedRows, KeptChanges};
 /// A checkpoint does overdue merges of up to so many times its own size: more than its rows cause in the long run.
 const CATCH_UP_FACTOR: u64 = 8;
 
-/// The newest format in which rows may be written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// Format 1.
-    Table,
-    /// Format 2.
-    Runs,
-}
-
 /// The frozen changes of one checkpoint, ready to be written. Run it anywhere, once, and give
 /// the result to `Machine::flushed`.
 pub struct FlushJob {
     store: Store,
     changes: Changes,
     position: Position,
-    format: Format,
     /// Writes what this node keeps beside the state.
     beside: Option<Beside>,
     /// Where the changed rows are kept, and the time of the checkpoint.
@@ -77,14 +67,12 @@ impl FlushJob {
         store: &Store,
         layers: &mut Layers,
         position: Position,
-        format: Format,
         beside: Option<Beside>,
     ) -> Self {
         Self {
             store: store.clone(),
             changes: layers.freeze(),
             position,
-            format,
             beside,
             keep: None,
         }
@@ -128,27 +116,16 @@ impl FlushJob {
         let (mut tree, mut digest) = (writer.tree(), StateDigest::from_bytes(&last.digest));
         let changes = self.changes.all();
         let transaction = begin(&writer.database)?;
-        if self.format == Format::Runs {
-            tree.allow_runs(&transaction, last.position.is_none())?;
-        }
-        let in_runs = changes.partition_point(|(key, _)| tree.is_in_runs(key));
         let disk_bytes = tree.disk_bytes();
-        let (runs, hashes) = add_runs(
-            &transaction,
-            &mut tree,
-            &before,
-            &changes[..in_runs],
-            &mut digest,
-        )?;
+        let (runs, hashes) = add_runs(&transaction, &mut tree, &before, &changes, &mut digest)?;
         writer
             .shrinker
             .note_checkpoint(tree.disk_bytes() - disk_bytes);
-        tree.write_rest(&transaction, &changes[in_runs..], &mut digest)?;
         if let Some(write) = self.beside {
             write(&transaction)?;
         }
         let checkpoint = Checkpoint::new(self.position, digest);
-        writer.commit(transaction, &checkpoint, &mut tree)?;
+        writer.commit(transaction, &checkpoint, &tree)?;
         let base = before.followed_by(tree, &changes, &hashes);
         if let Some((kept, time)) = self.keep {
             kept.push(ChangedRows {
@@ -157,7 +134,6 @@ impl FlushJob {
                 time,
                 digest: checkpoint.digest,
                 runs,
-                rest: changes[in_runs..].to_vec(),
             });
         }
         writer.retained.add(Arc::clone(&base), checkpoint);

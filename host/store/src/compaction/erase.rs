@@ -52,9 +52,7 @@ impl Writer {
                 let (tree, unit) = (self.tree(), self.options.unit_bytes);
                 let merges = plan_erasure(&tree.partitions, unit, *first_page);
                 let bytes: u64 = merges.iter().map(|merge| merge.bytes).sum();
-                if tree.has_legacy() {
-                    return Ok(Step::Waits("for the state's conversion to format 2"));
-                } else if self.is_disk_almost_full() || self.free_bytes() < 2 * bytes {
+                if self.is_disk_almost_full() || self.free_bytes() < 2 * bytes {
                     return Ok(Step::Waits(SPACE));
                 } else if merges.is_empty() {
                     *phase = self.end_merging()?;

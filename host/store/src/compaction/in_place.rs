@@ -29,7 +29,6 @@ impl Writer {
         self.shrinker.compaction_delay = self.shrinker.compaction_delay.saturating_sub(1);
         if self.shrinker.compaction_delay > 0
             || self.shrinker.copy.is_some()
-            || self.tree().is_file_pinned()
             || !self.is_disk_almost_full()
         {
             return Ok(false);

@@ -1,4 +1,4 @@
-//! The store's work between checkpoints: merging runs, converting format 1, shrinking the file, erasing, and scrubbing.
+//! The store's work between checkpoints: merging runs, shrinking the file, erasing, and scrubbing.
 
 mod erase;
 mod in_place;
@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::database::{Writer, begin, free_replaced};
+use crate::database::{Writer, begin};
 use crate::lsm::{DISK_PAGE_BYTES, PageWriter, Partition, Run, partition_bytes};
 use crate::tree::Tree;
 use crate::{Fault, Store, catch_panic};
@@ -29,17 +29,12 @@ const SCRUB_PAUSES: u32 = 24 * 60 * 60;
 /// Pauses before the first scrub. A node that has just started needs its disk for the replay, and to fill its caches.
 const FIRST_SCRUB_PAUSES: u32 = 30;
 
-/// What a step of the conversion moves, and the free space that it leaves on the disk, in units.
-const CONVERSION_UNITS: u64 = 8;
-const CONVERSION_RESERVE_UNITS: u64 = 512;
-
 /// Work on a machine's disk that changes no row. Without it, checkpoints do the most urgent part themselves.
 pub struct Maintenance {
     store: Store,
     /// The runs that this scrub has not read yet.
     unscrubbed: Vec<Weak<Run>>,
     pauses_until_scrub: u32,
-    has_asked_for_space: bool,
 }
 
 impl Maintenance {
@@ -56,7 +51,6 @@ impl Maintenance {
             } else {
                 FIRST_SCRUB_PAUSES
             },
-            has_asked_for_space: false,
         }
     }
 
@@ -83,7 +77,7 @@ impl Maintenance {
         };
         if writer.delete_unused()?
             // They take turns, so that neither waits for ever under load.
-            || (writer.erase(&self.store.erasure)? | writer.improve(urgency)?.is_some())
+            || (writer.erase(&self.store.erasure)? | writer.merge(urgency)?.is_some())
             || writer.compact(SERVING_UNITS_MAX)?
             || writer.shrink()?
         {
@@ -91,14 +85,6 @@ impl Maintenance {
         }
         let (tree, unit) = (writer.tree(), writer.options.unit_bytes);
         drop(writer);
-        let awaits_space = tree.is_converting();
-        if awaits_space && !self.has_asked_for_space {
-            let needed = (CONVERSION_RESERVE_UNITS * unit) >> 20;
-            tracing::warn!(
-                "the state's conversion to format 2 waits until the disk has {needed} MiB free"
-            );
-        }
-        self.has_asked_for_space = awaits_space;
         if self.pauses_until_scrub == 0 && self.unscrubbed.is_empty() {
             self.unscrubbed = tree.runs().map(Arc::downgrade).collect();
             self.pauses_until_scrub = SCRUB_PAUSES;
@@ -127,7 +113,7 @@ impl Writer {
     pub(crate) fn catch_up(&mut self, bytes_max: u64) -> Result<(), Fault> {
         let mut bytes = 0;
         while bytes <= bytes_max
-            && let Some(done) = self.improve(Urgency::OVERDUE)?
+            && let Some(done) = self.merge(Urgency::OVERDUE)?
         {
             self.delete_unused()?;
             bytes += done;
@@ -135,14 +121,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Merges or converts, if that is due. Returns the size of the rows that it has read.
-    fn improve(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
-        match self.merge(urgency)? {
-            None => self.convert(),
-            done => Ok(done),
-        }
-    }
-
+    /// Merges, if that is due. Returns the size of the rows that it has read.
     fn merge(&self, urgency: Urgency) -> Result<Option<u64>, Fault> {
         let (tree, unit) = (self.tree(), self.options.unit_bytes);
         let mut free_bytes = self.free_bytes();
@@ -186,18 +165,5 @@ impl Writer {
     fn free_bytes(&self) -> u64 {
         let file = self.options.file.as_ref();
         file.and_then(|it| it.free_bytes().ok()).unwrap_or(u64::MAX)
-    }
-
-    /// Moves the first rows of the table of format 1 into a new partition. The next step reuses their space.
-    fn convert(&self) -> Result<Option<u64>, Fault> {
-        let (mut tree, unit) = (self.tree(), self.options.unit_bytes);
-        if !tree.is_converting() || self.free_bytes() < CONVERSION_RESERVE_UNITS * unit {
-            return Ok(None);
-        }
-        free_replaced(&self.database)?;
-        let transaction = begin(&self.database)?;
-        let bytes = tree.convert(&transaction, CONVERSION_UNITS * unit)?;
-        self.commit_same_rows(transaction, tree)?;
-        Ok(Some(bytes))
     }
 }

@@ -98,12 +98,6 @@ impl Writer {
 
     /// Returns the copy once it is complete.
     fn copy_some(&mut self, file: &dyn StateFile) -> Result<Option<FileCopy>, Fault> {
-        if self.tree().is_file_pinned() {
-            if self.shrinker.copy.take().is_some() {
-                file.remove_copy().map_err(failed)?;
-            }
-            return Ok(None);
-        }
         let begun = self.shrinker.copy.take();
         if begun.is_none() && !self.is_too_large(file)? {
             return Ok(None);
@@ -145,7 +139,7 @@ impl Writer {
         }
         self.copy_table(BESIDE, 0, usize::MAX, &transaction)?;
         let checkpoint = self.retained.newest().1;
-        record::write(&transaction, &checkpoint, self.tree().manifest())?;
+        record::write(&transaction, &checkpoint, &self.tree().manifest())?;
         transaction.commit()?;
         Ok(Some(copy))
     }
@@ -177,8 +171,8 @@ impl Writer {
         let before = file.disk_bytes().unwrap_or(0);
         file.replace_by_copy().map_err(failed)?;
         let old = std::mem::replace(&mut self.database, copy.database);
-        let mut tree = self.tree();
-        self.read_last_commit(&mut tree)?;
+        let tree = self.tree();
+        self.read_last_commit(&tree)?;
         drop(old);
         tree.pages.unused.lock().extend(copy.deleted);
         if std::mem::take(&mut self.shrinker.is_forced) {

@@ -1,5 +1,6 @@
 //! The state database: one redb file, and the one writer that commits to it.
 
+mod convert;
 pub(crate) mod erasure;
 mod open;
 pub(crate) mod options;
@@ -92,13 +93,13 @@ impl Writer {
         &self,
         transaction: WriteTransaction,
         checkpoint: &Checkpoint,
-        tree: &mut Tree,
+        tree: &Tree,
     ) -> Result<(), Fault> {
         assert!(
             tree.ranges_join(),
             "the key ranges of the partitions do not join"
         );
-        record::write(&transaction, checkpoint, tree.manifest())?;
+        record::write(&transaction, checkpoint, &tree.manifest())?;
         transaction.commit()?;
         // If the tree cannot be read, it is dropped. The record names its runs by now, so they must not be deleted.
         self.read_last_commit(tree)
@@ -109,24 +110,24 @@ impl Writer {
     pub(crate) fn commit_same_rows(
         &self,
         transaction: WriteTransaction,
-        mut tree: Tree,
+        tree: Tree,
     ) -> Result<(), Fault> {
         let (base, checkpoint) = self.retained.newest();
-        self.commit(transaction, &checkpoint, &mut tree)?;
+        self.commit(transaction, &checkpoint, &tree)?;
         base.tree.store(tree.into());
         self.retained.trim();
         Ok(())
     }
 
-    pub(crate) fn read_last_commit(&self, tree: &mut Tree) -> Result<(), Fault> {
+    pub(crate) fn read_last_commit(&self, tree: &Tree) -> Result<(), Fault> {
         let transaction = self.database.begin_read()?;
         tree.pages.set_table(optional(&transaction, PAGES)?);
-        tree.reopen(&transaction)
+        Ok(())
     }
 
     /// Deletes some of the pages that nobody reads any more. Returns whether there were any.
     pub(crate) fn delete_unused(&mut self) -> Result<bool, Fault> {
-        let mut tree = self.tree();
+        let tree = self.tree();
         let mut unused = std::mem::take(&mut *tree.pages.unused.lock());
         if unused.is_empty() {
             return Ok(false);
@@ -135,8 +136,7 @@ impl Writer {
         let pages_max = (DELETED_UNITS_MAX * self.options.unit_bytes).div_ceil(DISK_PAGE_BYTES);
         delete_pages(&self.database, &mut unused, pages_max)?;
         tree.pages.unused.lock().append(&mut unused);
-        self.read_last_commit(&mut tree)?;
-        self.retained.newest().0.tree.store(tree.into());
+        self.read_last_commit(&tree)?;
         free_replaced(&self.database)?;
         Ok(true)
     }

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend};
 
+use super::convert::convert;
 use super::options::StoreOptions;
 use super::record::{self, Checkpoint, FORMAT, Record};
 use super::retained::RetainedCheckpoints;
@@ -17,7 +18,7 @@ use crate::{Base, Fault, OpenError, StateDigest, Store, catch_panic};
 const COMPACT_ABOVE_BYTES: u64 = 64 << 20;
 
 impl Store {
-    /// Opens or creates the database.
+    /// Opens or creates the database. A file of format 1 is converted, so a tool that only reads must open a copy.
     pub fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Self, OpenError> {
         match catch_panic(|| open(backend, options)).unwrap_or_else(|fault| Err(fault.into())) {
             Err(OpenError::Fault(Fault::Corrupt(detail))) => Err(OpenError::Corrupt(detail)),
@@ -45,14 +46,14 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     let read = |database: &Database| record::read(&database.begin_read()?);
     // Only runs have checksums that lead to the record. For all else, redb has to check its own.
     let unverified = (!verifies).then(|| read(&database));
-    if !matches!(&unverified, Some(Ok(Record::Known(_, it))) if it.has_only_runs()) {
+    if !matches!(&unverified, Some(Ok(Record::Known(_, it))) if it.unconverted.is_none()) {
         // After a failed read, redb only says that there was one.
         let first = unverified.and_then(Result::err);
         database
             .check_integrity()
             .map_err(|error| first.unwrap_or_else(|| error.into()))?;
     }
-    let (checkpoint, manifest) = loop {
+    let (checkpoint, mut manifest) = loop {
         match read(&database)? {
             Record::Known(checkpoint, manifest) => break (checkpoint, manifest),
             Record::Missing => initialize(&database)?,
@@ -70,10 +71,18 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     {
         compact(&mut database, &pages, bytes)?;
     }
-    let transaction = database.begin_read().map_err(Fault::from)?;
-    pages.set_table(optional(&transaction, PAGES)?);
-    let base = Base::new(Tree::open(&transaction, manifest, pages.into())?);
-    drop(transaction);
+    let unconverted = manifest.unconverted.take();
+    let mut tree = Tree::open(manifest, pages.into())?;
+    if let Some(rows) = unconverted {
+        let converted = convert(&database, &checkpoint, &mut tree, rows, options.unit_bytes);
+        converted.map_err(|fault| match fault {
+            Fault::Storage(detail) => OpenError::Conversion(detail),
+            fault => fault.into(),
+        })?;
+    }
+    let table = optional(&database.begin_read().map_err(Fault::from)?, PAGES)?;
+    tree.pages.set_table(table);
+    let base = Base::new(tree);
     if verifies {
         verify(&base, &checkpoint)?;
     }
@@ -89,11 +98,9 @@ fn open(backend: impl StorageBackend, options: StoreOptions) -> Result<Store, Op
     Ok(Store::new(writer))
 }
 
-/// A new database has format 1, since its cluster's version is not known yet.
 fn initialize(database: &Database) -> Result<(), Fault> {
     let transaction = begin(database)?;
-    Tree::create(&transaction)?;
-    record::write(&transaction, &Checkpoint::default(), None)?;
+    record::write(&transaction, &Checkpoint::default(), &Manifest::empty())?;
     Ok(transaction.commit()?)
 }
 

@@ -1,6 +1,6 @@
 //! The record that says to which checkpoint the rows on disk belong, and where they are.
 //!
-//! In postcard: the format, the [`Checkpoint`], and from format 2 on a [`Manifest`] and a checksum of all that.
+//! In postcard: the format, the [`Checkpoint`], a [`Manifest`] and a checksum of all that. Format 1 lacks the last two.
 
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use crate::lsm::checksum;
 use crate::tree::Manifest;
 use crate::{Fault, Position, StateDigest, decode, decode_first, encode};
 
-/// The newest format of the file.
+/// The format that is written.
 pub(crate) const FORMAT: u32 = 2;
 
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
@@ -55,27 +55,20 @@ pub(crate) fn read(transaction: &ReadTransaction) -> Result<Record, Fault> {
     }
     let (checkpoint, rest) = decode_first::<Checkpoint>(rest)?;
     let manifest = match bytes.value().split_last_chunk() {
-        _ if format == 1 => Manifest::without_runs(checkpoint.digest),
+        _ if format == 1 => Manifest::of_format_1(checkpoint.digest),
         Some((covered, sum)) if checksum(covered) == *sum => decode(rest)?,
         _ => return Err(damaged()),
     };
     Ok(Record::Known(checkpoint, manifest))
 }
 
-/// Without a manifest, the record is of format 1.
 pub(crate) fn write(
     transaction: &WriteTransaction,
     checkpoint: &Checkpoint,
-    manifest: Option<Manifest>,
+    manifest: &Manifest,
 ) -> Result<(), Fault> {
-    let bytes = match manifest {
-        None => encode(&(1_u32, checkpoint)),
-        Some(manifest) => {
-            let mut bytes = encode(&(FORMAT, checkpoint, manifest));
-            bytes.extend(checksum(&bytes));
-            bytes
-        }
-    };
+    let mut bytes = encode(&(FORMAT, checkpoint, manifest));
+    bytes.extend(checksum(&bytes));
     let mut meta = transaction.open_table(META)?;
     meta.insert(CHECKPOINT, bytes.as_slice())?;
     Ok(())

@@ -67,7 +67,7 @@ impl Base {
         let stored = self.tree.load_full().range(KeyRange::bulk(start, end));
         stored.map(|item| {
             let (key, stored) = item?;
-            let row = stored.read(&key)?;
+            let row = stored.read()?;
             Ok((key, row))
         })
     }
@@ -111,7 +111,7 @@ impl Base {
     }
 
     fn cache(&self, key: Sought<'_>, stored: Option<Stored>) -> Result<Option<Row>, Fault> {
-        let row = stored.map(|row| row.read(key.key)).transpose()?;
+        let row = stored.map(Stored::read).transpose()?;
         self.row_cache.add(key, self.number, row.as_ref());
         Ok(row)
     }
@@ -128,7 +128,6 @@ impl Base {
             runs_max: partitions().map(|it| it.runs.len()).max().unwrap_or(0) as u64,
             garbage_bytes: partitions().map(|it| it.garbage_bytes()).sum(),
             merged_bytes: tree.pages.merged_bytes.load(Relaxed),
-            format: tree.format(),
         }
     }
 }

@@ -45,44 +45,24 @@ impl Row {
         (bytes, hash)
     }
 
-    /// The revision of a stored row. Its checksum is not verified.
-    pub(crate) fn stored_revision(bytes: &[u8]) -> Option<Revision> {
-        let (index, rest) = bytes.split_first_chunk::<8>()?;
-        Some(Revision {
-            index: u64::from_le_bytes(*index),
-            position: u32::from_le_bytes(*rest.first_chunk()?),
-        })
-    }
-
-    /// Size of the value of a stored row.
-    pub fn value_bytes(bytes: &[u8]) -> usize {
-        bytes.len().saturating_sub(HEADER_BYTES)
-    }
-
     /// Reads a stored row and verifies its checksum, so that a damaged row is a fault and never
     /// an answer. Returns the row and its hash.
     pub fn decode(key: &[u8], bytes: &[u8]) -> Result<(Self, [u8; 32]), Fault> {
-        let (revision, value, hash) = Self::verify(key, bytes)?;
-        let value = value.into();
-        Ok((Self { revision, value }, hash))
-    }
-
-    /// The hash of a stored row, whose checksum is verified too.
-    pub(crate) fn stored_hash(key: &[u8], bytes: &[u8]) -> Result<[u8; 32], Fault> {
-        Self::verify(key, bytes).map(|(_, _, hash)| hash)
-    }
-
-    fn verify<'a>(key: &[u8], bytes: &'a [u8]) -> Result<(Revision, &'a [u8], [u8; 32]), Fault> {
         let damaged = || Fault::Corrupt(format!("row {} fails its checksum", hex_start(key)));
         let (header, value) = bytes
             .split_first_chunk::<HEADER_BYTES>()
             .ok_or_else(damaged)?;
-        let revision = Self::stored_revision(header).ok_or_else(damaged)?;
+        let [index @ .., a, b, c, d, _, _, _, _] = *header;
+        let revision = Revision {
+            index: u64::from_le_bytes(index),
+            position: u32::from_le_bytes([a, b, c, d]),
+        };
         let hash = row_hash(key, revision, value);
         if header[12..] != hash[..4] {
             return Err(damaged());
         }
-        Ok((revision, value, hash))
+        let value = value.into();
+        Ok((Self { revision, value }, hash))
     }
 }
 

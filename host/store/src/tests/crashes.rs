@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use redb::{ReadableDatabase as _, ReadableTable as _};
+use redb::{ReadableDatabase as _, ReadableTable as _, TableHandle as _};
 
-use super::MERGES_ALTER;
 use super::disk::{BLOCK_BYTES, Disk, Image, Mishap};
+use super::{MERGES_ALTER, format1};
 use crate::lsm::{DISK_PAGE_BYTES, KeyRange, PageWriter, Partition, RunWriter};
+use crate::tree::Stored;
 use crate::*;
 use crate::{Fault, OpenError, Position};
 
@@ -16,13 +17,12 @@ const UNIT_BYTES: u64 = 1 << 10;
 /// Reads ask for the keys below this number.
 const KEYS: u8 = 44;
 
-type Model = BTreeMap<Key, Row>;
+pub(super) type Model = BTreeMap<Key, Row>;
 type Work = fn(&mut Node) -> Result<(), Fault>;
 
 struct Node {
     disk: Disk,
     store: Store,
-    format: Format,
     /// The rows of each checkpoint that was begun, by its index.
     models: Vec<Model>,
     /// The last checkpoint that was reported as durable.
@@ -46,7 +46,7 @@ fn index_of(checkpoint: &Checkpoint) -> usize {
 fn read_all(base: &Base, model: &Model) -> Result<(), Fault> {
     let tree = base.tree.load_full();
     let get = |key: Key| {
-        let row = tree.get(&key)?.map(|row| row.read(&key)).transpose()?;
+        let row = tree.get(&key)?.map(Stored::read).transpose()?;
         assert!(row.as_ref() == model.get(&key), "{key:?} is wrong");
         Ok(())
     };
@@ -59,7 +59,7 @@ fn read_all(base: &Base, model: &Model) -> Result<(), Fault> {
         for item in Arc::clone(&tree).range(KeyRange { reverse, ..keys }) {
             let (key, row) = item?;
             assert!(
-                expected.pop() == Some((&key, &row.read(&key)?)),
+                expected.pop() == Some((&key, &row.read()?)),
                 "{key:?} is wrong"
             );
         }
@@ -72,9 +72,8 @@ fn read_all(base: &Base, model: &Model) -> Result<(), Fault> {
 }
 
 impl Node {
-    fn new(format: Format) -> Self {
-        let node = Self::open(Disk::of(&Image::new()), &[Model::new()], 0).unwrap();
-        Self { format, ..node }
+    fn new() -> Self {
+        Self::open(Disk::of(&Image::new()), &[Model::new()], 0).unwrap()
     }
 
     fn open(disk: Disk, models: &[Model], verify_bytes_max: u64) -> Result<Self, OpenError> {
@@ -89,7 +88,6 @@ impl Node {
         Ok(Self {
             disk,
             store,
-            format: Format::Runs,
             models: models[..=durable].to_vec(),
             durable,
         })
@@ -131,33 +129,19 @@ impl Node {
                 .insert(0, &[index as u8][..])?;
             Ok(())
         });
-        FlushJob::new(
-            &self.store,
-            &mut layers,
-            position(index),
-            self.format,
-            Some(beside),
-        )
-        .run()?;
+        FlushJob::new(&self.store, &mut layers, position(index), Some(beside)).run()?;
         self.note_durable();
         Ok(())
     }
 
-    fn install(&mut self, format: Format) -> Result<(), Fault> {
-        let mut sender = Self::new(Format::Runs);
+    fn install(&mut self) -> Result<(), Fault> {
+        let mut sender = Self::new();
         sender.write(20..28, Some(800))?;
         let (at, (base, checkpoint)) =
             (position(self.models.len()), sender.store.retained.newest());
         self.models.extend(sender.models.pop());
         let chunks = SnapshotReader::new(base, at, checkpoint.digest).map(|it| Ok(it.unwrap()));
-        let installed = match format {
-            Format::Table => self
-                .store
-                .install(at, chunks, |_| Ok(Format::Table), |_, _| Ok(())),
-            Format::Runs => self
-                .store
-                .install(at, chunks, |_| Ok(Format::Runs), |_, _| Ok(())),
-        };
+        let installed = self.store.install(at, chunks, |_, _| Ok(()));
         installed.map_err(|error| match error {
             InstallError::Fault(fault) => fault,
             other => panic!("{other}"),
@@ -190,19 +174,14 @@ impl Node {
         node.check_settled();
     }
 
-    /// Maintenance ends, with the right rows and digest in format 2, and with no other pages.
+    /// Maintenance ends, with the right rows and digest, and with no other pages.
     fn check_settled(&self) {
         self.settle().unwrap();
         let (base, checkpoint) = self.store.retained.newest();
         let rows: Model = base.rows(&[], None).map(Result::unwrap).collect();
-        let mut digest = StateDigest::default();
-        for (key, row) in &rows {
-            digest.add(&row.hash(key));
-        }
-        assert!(rows == self.models[self.durable] && digest.to_bytes() == checkpoint.digest);
+        assert!(rows == self.models[self.durable] && format1::digest(&rows) == checkpoint.digest);
         let writer = self.store.writer();
         assert_eq!(writer.used_bytes().unwrap(), writer.tree().disk_bytes());
-        assert_eq!(base.metrics().format, 2);
     }
 
     fn read(&self) -> Result<(), Fault> {
@@ -236,15 +215,15 @@ impl Node {
 }
 
 /// A node with rows of a kilobyte.
-fn filled(format: Format, rows: u8) -> Node {
-    let mut node = Node::new(format);
+fn filled(rows: u8) -> Node {
+    let mut node = Node::new();
     node.write(0..rows, Some(1_000)).unwrap();
     node
 }
 
 /// A node whose file is mostly free space. A copy takes two steps.
 fn emptied() -> Node {
-    let mut node = Node::new(Format::Runs);
+    let mut node = Node::new();
     // Enough for merges, and too little for a copy.
     node.disk.files().free_bytes = 50_000;
     node.write([99], Some(600_000)).unwrap();
@@ -282,14 +261,12 @@ fn interrupt(start: &Node, work: Work) -> Node {
 
 #[test]
 fn the_first_checkpoint_can_be_interrupted() {
-    interrupt(&Node::new(Format::Runs), |node| {
-        node.write(0..3, Some(5_000))
-    });
+    interrupt(&Node::new(), |node| node.write(0..3, Some(5_000)));
 }
 
 #[test]
 fn checkpoints_and_merges_can_be_interrupted() {
-    let mut start = filled(Format::Runs, 8);
+    let mut start = filled(8);
     for number in 10..17 {
         start.write([number], Some(1)).unwrap();
     }
@@ -304,26 +281,106 @@ fn checkpoints_and_merges_can_be_interrupted() {
     });
 }
 
+/// The models of a state with 30 rows, and files of older releases with that state: in format 1, with a conversion that has
+/// moved no row yet, and with one whose runs have changed since.
+fn old_files() -> (Vec<Model>, [Image; 3]) {
+    let mut converted = filled(10);
+    converted.write([2, 7], None).unwrap();
+    converted.write([3], Some(5)).unwrap();
+    let rest = filled(32).models.remove(1).split_off(&key(10));
+    let mut models = converted.models.clone();
+    models[3].extend(rest.clone());
+    let checkpoint = Checkpoint {
+        position: Some(position(3)),
+        digest: format1::digest(&models[3]),
+    };
+    let mut empty = Node::new();
+    (0..3).for_each(|_| empty.write([], None).unwrap());
+    let half = |node: &Node, start: &[u8], rest| {
+        format1::half((&node.store, &node.disk.image()), start, rest)
+    };
+    let files = [
+        format1::whole(checkpoint, &models[3]),
+        half(&empty, &[], &models[3]),
+        half(&converted, &key(10), &rest),
+    ];
+    (models, files)
+}
+
 #[test]
-fn a_conversion_can_be_interrupted() {
-    interrupt(&filled(Format::Table, 22), |node| {
-        node.write([4], None)?;
-        let tree = node.store.writer().tree();
-        assert!(tree.is_in_runs(&key(2)) && !tree.is_in_runs(&key(20)));
-        drop(tree);
-        node.write([2, 20], Some(5))?;
-        node.settle()
-    });
+fn a_conversion_resumes_after_a_power_cut_or_a_full_disk() {
+    let (models, files) = old_files();
+    for image in files {
+        let disk = Disk::of(&image);
+        disk.files().cuts = Some(Vec::new());
+        let whole = Node::open(disk.clone(), &models, u64::MAX).unwrap();
+        assert_eq!(whole.durable, 3);
+        assert!(whole.store.writer().tree().partitions.len() > 2);
+        whole.check_cuts();
+        let tables = whole.store.read_beside(|database| {
+            let tables = database.begin_read()?.list_tables()?;
+            Ok(tables.map(|it| it.name().to_owned()).collect::<Vec<_>>())
+        });
+        let tables = tables.unwrap();
+        assert!(!tables.iter().any(|it| it == "rows" || it == "incoming"));
+
+        let (syncs, mut explained) = (disk.files().syncs, 0);
+        for full_after in 0..syncs {
+            let disk = Disk::of(&image);
+            disk.files().full_after = Some(full_after);
+            match Node::open(disk.clone(), &models, 0).err() {
+                Some(OpenError::Conversion(_)) => explained += 1,
+                // redb also writes when it opens and checks the file.
+                Some(OpenError::Storage(_)) if explained == 0 => {}
+                other => panic!("after {full_after} syncs: {other:?}"),
+            }
+            disk.files().full_after = None;
+            whole.check_start(disk);
+        }
+        assert!(explained > 6, "{explained}");
+    }
+}
+
+#[test]
+fn a_conversion_reuses_the_space_of_the_old_rows() {
+    let models = filled(250).models;
+    let checkpoint = Checkpoint {
+        position: Some(position(1)),
+        digest: format1::digest(&models[1]),
+    };
+    let disk = Disk::of(&format1::whole(checkpoint, &models[1]));
+    let before = disk.disk_bytes().unwrap();
+    let node = Node::open(disk, &models, 0).unwrap();
+    let after = node.disk.disk_bytes().unwrap();
+    let runs = node.store.writer().tree().disk_bytes();
+    assert!(after < before + runs / 2, "{before} + {runs} = {after}");
+    node.check_settled();
+}
+
+#[test]
+fn an_old_file_without_a_checkpoint_is_converted() {
+    let image = format1::whole(Checkpoint::default(), &Model::new());
+    Node::new().check_start(Disk::of(&image));
+}
+
+#[test]
+fn an_old_file_that_lacks_a_row_is_refused_at_each_start() {
+    let mut rows = filled(22).models.remove(1);
+    let checkpoint = Checkpoint {
+        position: Some(position(1)),
+        digest: format1::digest(&rows),
+    };
+    rows.remove(&key(3));
+    let disk = Disk::of(&format1::whole(checkpoint, &rows));
+    for _ in 0..2 {
+        let error = Node::open(disk.clone(), &[Model::new(), rows.clone()], 0).err();
+        assert!(matches!(error, Some(OpenError::Corrupt(_))), "{error:?}");
+    }
 }
 
 #[test]
 fn an_installation_can_be_interrupted() {
-    interrupt(&filled(Format::Table, 3), |node| {
-        node.install(Format::Table)
-    });
-    for format in [Format::Table, Format::Runs] {
-        interrupt(&filled(format, 3), |node| node.install(Format::Runs));
-    }
+    interrupt(&filled(3), Node::install);
 }
 
 #[test]
@@ -361,26 +418,12 @@ fn the_file_shrinks_while_an_old_checkpoint_is_read() {
 
 #[test]
 fn a_snapshot_can_be_installed_during_a_copy() {
-    for format in [Format::Runs, Format::Table] {
-        let mut node = emptied();
-        node.begin_copy().unwrap();
-        node.install(format).unwrap();
-        node.settle().unwrap();
-        assert!(node.disk.files().copy.is_none());
-        node.check_start(Disk::of(&node.disk.image()));
-    }
-}
-
-#[test]
-fn a_conversion_waits_for_space_and_checkpoints_go_on() {
-    let mut node = filled(Format::Table, 22).restarted();
-    node.disk.files().free_bytes = 100 * UNIT_BYTES;
-    node.write([2, 30], Some(5)).unwrap();
-    node.idle().unwrap();
-    assert_eq!(node.store.writer().used_bytes().unwrap(), 0);
-    node.restarted().read().unwrap();
-    node.disk.files().free_bytes = u64::MAX;
-    node.check_settled();
+    let mut node = emptied();
+    node.begin_copy().unwrap();
+    node.install().unwrap();
+    node.settle().unwrap();
+    assert!(node.disk.files().copy.is_none());
+    node.check_start(Disk::of(&node.disk.image()));
 }
 
 #[test]
@@ -408,7 +451,7 @@ fn fill_up(disk: &Disk) {
 
 /// A node with rows of 20 kB, of which every fourth was deleted on an almost full disk.
 fn thinned_out(rows: u8) -> Node {
-    let mut node = Node::new(Format::Runs);
+    let mut node = Node::new();
     for first in (0..rows).step_by(10) {
         node.write(first..first + 10, Some(20_000)).unwrap();
         node.settle().unwrap();
@@ -489,7 +532,7 @@ fn a_merge_does_not_count_on_free_pages_of_the_file() {
 
 #[test]
 fn a_start_after_a_crash_reads_little() {
-    let mut node = Node::new(Format::Runs);
+    let mut node = Node::new();
     node.write(0..200, Some(20_000)).unwrap();
     node.disk.files().cuts = Some(Vec::new());
     database::free_replaced(&node.store.writer().database).unwrap();
@@ -528,7 +571,7 @@ fn damaged_images(node: &Node) -> Vec<Image> {
 
 #[test]
 fn damage_is_never_served_and_the_scrub_finds_it() {
-    let mut node = Node::new(Format::Runs);
+    let mut node = Node::new();
     node.write([7], Some(9_000)).unwrap();
     node.write((0..40).step_by(2), Some(3_000)).unwrap();
     node.settle().unwrap();
@@ -597,7 +640,7 @@ fn flip(image: &mut Image, bytes: &[u8], offset: usize) {
 
 #[test]
 fn a_damaged_format_is_not_taken_for_a_newer_one() {
-    let node = filled(Format::Runs, 1);
+    let node = filled(1);
     let mut image = node.disk.image();
     flip(&mut image, b"checkpoint\x02", 10);
     let opened = Node::open(Disk::of(&image), &node.models, 0);
@@ -639,7 +682,7 @@ fn a_verifying_start_finds_copied_damage_in_a_replaced_value() {
 
 /// The faults of a start, reads, a checkpoint, a merge and a scrub, if one read of the disk after another goes wrong.
 fn faults_after(mishap: Mishap) -> Vec<Fault> {
-    let start = filled(Format::Runs, 12);
+    let start = filled(12);
     let mut faults = Vec::new();
     for verify_bytes_max in [0, u64::MAX] {
         for reads in 0.. {
@@ -686,7 +729,7 @@ fn a_panic_outside_of_redb_is_not_damage() {
 
 /// Breaks the partitions in memory as a bug would. Then `work` must fail as a bug, and leave the disk as it was.
 fn check_assertion(break_them: fn(&mut Vec<Arc<Partition>>), work: Work, message: &str) {
-    let mut node = filled(Format::Runs, 12);
+    let mut node = filled(12);
     node.settle().unwrap();
     let mut tree = node.store.writer().tree();
     break_them(&mut tree.partitions);
@@ -757,7 +800,7 @@ fn a_merge_that_alters_a_value_is_a_bug_and_is_not_committed() {
 #[test]
 fn a_merge_of_newer_runs_checks_small_and_large_values() {
     for (value_bytes, alters) in [(10, false), (10, true), (5_000, false), (5_000, true)] {
-        let mut node = Node::new(Format::Runs);
+        let mut node = Node::new();
         node.write([1], Some(value_bytes)).unwrap();
         let writer = node.store.writer();
         let (tree, transaction) = (writer.tree(), writer.database.begin_write().unwrap());
@@ -793,7 +836,7 @@ fn keys_out_of_order_in_a_run_are_a_bug() {
 
 #[test]
 fn a_failed_read_of_a_query_stops_the_node() {
-    let node = filled(Format::Runs, 12).restarted();
+    let node = filled(12).restarted();
     node.disk.files().bad_read = Some((0, || Err(std::io::Error::other("no cable"))));
     assert!(node.read().is_err());
     assert!(matches!(node.settle(), Err(Fault::Storage(it)) if it.contains("no cable")));

@@ -29,7 +29,7 @@ fn write(store: &Store, index: u64, numbers: impl Iterator<Item = u32>, exists: 
         layers.set(key, value, Revision::start_of(index));
     }
     let position = Position { term: 1, index };
-    let job = FlushJob::new(store, &mut layers, position, Format::Runs, None);
+    let job = FlushJob::new(store, &mut layers, position, None);
     job.run().unwrap();
 }
 

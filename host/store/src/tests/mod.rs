@@ -3,6 +3,7 @@
 mod crashes;
 mod disk;
 mod erasure;
+mod format1;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -34,7 +35,6 @@ pub(crate) fn copied(bytes: &[u8]) -> Vec<u8> {
 
 struct State {
     store: Store,
-    format: Format,
     model: Model,
     random: Pcg64,
     index: u64,
@@ -46,14 +46,13 @@ fn key(number: u32) -> Key {
 }
 
 impl State {
-    fn new(format: Format, unit_bytes: u64) -> Self {
+    fn new(unit_bytes: u64) -> Self {
         let options = StoreOptions {
             unit_bytes,
             ..StoreOptions::default()
         };
         Self {
             store: Store::open(InMemoryBackend::new(), options).unwrap(),
-            format,
             model: Model::new(),
             random: Pcg64::seed_from_u64(5),
             index: 0,
@@ -85,7 +84,7 @@ impl State {
             layers.set(key(number), value, Revision::start_of(index));
         }
         let position = Position { term: 1, index };
-        let job = FlushJob::new(&self.store, &mut layers, position, self.format, None);
+        let job = FlushJob::new(&self.store, &mut layers, position, None);
         job.run().unwrap();
     }
 
@@ -115,7 +114,7 @@ impl State {
             let first = self.below(KEYS);
             let (start, end) = (key(first), key(first + self.below(KEYS / 4)));
             let stored = base.tree.load().get(&start).unwrap();
-            let value = stored.map(|row| row.read(&start).unwrap().value);
+            let value = stored.map(|row| row.read().unwrap().value);
             assert_eq!(value.as_ref(), model.get(&start));
             let span = Span {
                 reverse: turn % 2 == 0,
@@ -134,15 +133,12 @@ impl State {
 const KEYS: u32 = 2_000;
 
 #[test]
-fn each_checkpoint_keeps_its_rows_through_the_conversion_and_merges() {
-    let mut state = State::new(Format::Table, 1 << 10);
+fn each_checkpoint_keeps_its_rows_through_merges() {
+    let mut state = State::new(1 << 10);
     let mut maintenance = Maintenance::new(&state.store);
-    let (mut old, mut half_converted) = ((state.store.retained.newest(), Model::new()), 0);
+    let mut old = (state.store.retained.newest(), Model::new());
     state.write(0..KEYS, Some(150));
     for round in 0..70 {
-        if round == 8 {
-            state.format = Format::Runs;
-        }
         let first = state.below(KEYS);
         let (numbers, value_bytes) = match state.below(8) {
             0 => ((first..first + 300).collect(), None),
@@ -162,18 +158,14 @@ fn each_checkpoint_keeps_its_rows_through_the_conversion_and_merges() {
             state.assert_same(&old.0, &old.1);
             old = new;
         }
-        let tree = state.store.writer().tree();
-        assert_eq!(tree.partitions.is_empty(), round < 8);
-        half_converted += u32::from(tree.has_legacy() && tree.partitions.len() > 1);
     }
-    let metrics = state.store.base().metrics();
-    assert!(half_converted > 0 && metrics.format == 2 && metrics.merged_bytes > 0);
+    assert!(state.store.base().metrics().merged_bytes > 0);
 }
 
 #[test]
 fn cached_ranges_have_the_rows_of_their_checkpoint() {
     const ROWS: u32 = 400;
-    let mut state = State::new(Format::Runs, 4 << 10);
+    let mut state = State::new(4 << 10);
     let mut maintenance = Maintenance::new(&state.store);
     state.write((0..ROWS).filter(|number| number % 100 < 50), Some(100));
     for round in 0..40 {
@@ -208,10 +200,7 @@ fn cached_ranges_have_the_rows_of_their_checkpoint() {
             }
             for item in base.scan(keys) {
                 let (key, stored) = item.unwrap();
-                assert_eq!(
-                    Some((&key, &stored.read(&key).unwrap().value)),
-                    expected.pop()
-                );
+                assert_eq!(Some((&key, &stored.read().unwrap().value)), expected.pop());
             }
             assert!(expected.is_empty());
         }
@@ -222,7 +211,7 @@ fn cached_ranges_have_the_rows_of_their_checkpoint() {
 
 #[test]
 fn a_checkpoint_drops_only_the_cached_ranges_that_it_changes() {
-    let mut state = State::new(Format::Runs, 1 << 20);
+    let mut state = State::new(1 << 20);
     // A range ends before a large value.
     state.write([0, 20], Some(9_000));
     let tree = state.store.writer().tree();
@@ -237,7 +226,7 @@ fn a_checkpoint_drops_only_the_cached_ranges_that_it_changes() {
 
 #[test]
 fn cached_ranges_stay_within_their_memory() {
-    let mut state = State::new(Format::Runs, 1 << 20);
+    let mut state = State::new(1 << 20);
     state.write(0..500, Some(200));
     let (base, cache) = (state.store.base(), RangeCache::new(20_000));
     for number in (0..500).chain(0..500) {
@@ -256,7 +245,7 @@ fn writes_and_space_follow_the_changes() {
     const DATA_BYTES: u64 = ROWS as u64 * 305;
     // Without maintenance, checkpoints merge, and leave more garbage.
     for (is_maintained, percent) in [(true, 200), (false, 225)] {
-        let mut state = State::new(Format::Runs, 16 << 10);
+        let mut state = State::new(16 << 10);
         state.write(0..ROWS, Some(300));
         let before = state.written_bytes();
         for _ in 0..16 {
@@ -285,7 +274,7 @@ fn writes_and_space_follow_the_changes() {
 #[test]
 fn rows_that_commands_read_count_once_towards_a_replay() {
     const LIMIT: u64 = 400 << 10;
-    let mut state = State::new(Format::Runs, 1 << 20);
+    let mut state = State::new(1 << 20);
     state.write(0..1_000, Some(1_000));
     let mut layers = Layers::new(state.store.base());
     let is_over = |layers: &Layers, numbers: std::ops::Range<u32>| {
@@ -305,7 +294,7 @@ fn rows_that_commands_read_count_once_towards_a_replay() {
 
 #[test]
 fn runs_stay_few_however_their_sizes_change() {
-    let mut state = State::new(Format::Runs, 1 << 20);
+    let mut state = State::new(1 << 20);
     let falling = std::iter::successors(Some(600_000), |bytes| Some(bytes * 2 / 3));
     for (number, bytes) in (0..80).zip(falling) {
         state.write([number], Some(bytes));
@@ -315,7 +304,7 @@ fn runs_stay_few_however_their_sizes_change() {
 
 #[test]
 fn only_the_first_scan_passes_the_removed_front_of_a_queue() {
-    let mut state = State::new(Format::Runs, 1 << 20);
+    let mut state = State::new(1 << 20);
     state.write(0..6_000, Some(100));
     state.write(0..5_000, None);
     let layers = Layers::new(state.store.base());
@@ -344,7 +333,7 @@ fn only_the_first_scan_passes_the_removed_front_of_a_queue() {
 
 #[test]
 fn a_history_is_long_after_many_writes_also_of_the_same_rows() {
-    let mut state = State::new(Format::Runs, 16 << 10);
+    let mut state = State::new(16 << 10);
     state.write([0], Some(10));
     state.store.retained.forget_before(u64::MAX);
     assert!(!state.store.retained.has_long_history());
@@ -357,19 +346,17 @@ fn a_history_is_long_after_many_writes_also_of_the_same_rows() {
 
 #[test]
 fn retained_checkpoints_keep_little_space_and_readers_only_their_own_rows() {
-    for format in [Format::Table, Format::Runs] {
-        let mut state = State::new(format, 16 << 10);
-        let oldest = |state: &State| state.store.retained.before(0).1.position.unwrap().index;
-        for _ in 0..20 {
-            state.write([0], Some(10));
-        }
-        assert_eq!(oldest(&state), 5);
-        let reader = state.store.base();
-        for _ in 0..16 {
-            state.write(0..200, Some(1_000));
-            state.settle();
-        }
-        assert!(oldest(&state) >= 35 && state.used_bytes() < 800_000);
-        assert_eq!(reader.rows(&[], None).map(Result::unwrap).count(), 1);
+    let mut state = State::new(16 << 10);
+    let oldest = |state: &State| state.store.retained.before(0).1.position.unwrap().index;
+    for _ in 0..20 {
+        state.write([0], Some(10));
     }
+    assert_eq!(oldest(&state), 5);
+    let reader = state.store.base();
+    for _ in 0..16 {
+        state.write(0..200, Some(1_000));
+        state.settle();
+    }
+    assert!(oldest(&state) >= 35 && state.used_bytes() < 800_000);
+    assert_eq!(reader.rows(&[], None).map(Result::unwrap).count(), 1);
 }

@@ -1,29 +1,24 @@
-//! The rows on disk as one commit has them: in partitions of runs, in the table of format 1, or during a conversion in both.
+//! The rows on disk as one commit has them, in partitions of runs.
 
 mod format1;
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use redb::ReadTransaction;
 use serde::{Deserialize, Serialize};
 
 use crate::lsm::{
     DISK_PAGE_BYTES, KeyRange, Pages, Partition, PartitionRecord, PartitionRows, Run, RunRow,
 };
 use crate::row::batch::{Accepts, Batch};
-use crate::{Fault, Key, Revision, Row, StateDigest};
-use format1::{Legacy, LegacyRange, LegacyRow, ROWS};
+use crate::{Fault, Key, Revision, Row};
+pub(crate) use format1::Unconverted;
 
 #[derive(Clone)]
 pub(crate) struct Tree {
     pub(crate) pages: Arc<Pages>,
-    /// In the order of their keys; the first begins at the empty key. Format 1 has none.
+    /// In the order of their keys; the first begins at the empty key.
     pub(crate) partitions: Vec<Arc<Partition>>,
-    /// The rows that are not converted yet. Their keys are after all others.
-    legacy: Option<Legacy>,
-    /// Each [`Legacy`] of this file has a weak reference to it.
-    legacy_readers: Arc<()>,
     /// Disk space that this commit and earlier ones have stopped using. An older tree keeps at most the difference.
     pub(crate) released_bytes: u64,
 }
@@ -32,22 +27,25 @@ pub(crate) struct Tree {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Manifest {
     partitions: Vec<PartitionRecord>,
-    /// The key from which rows are in the table of format 1, and their digest.
-    legacy: Option<(Vec<u8>, [u8; 32])>,
+    /// The rows that are still in format 1. An open store has none.
+    pub(crate) unconverted: Option<Unconverted>,
 }
 
 impl Manifest {
-    /// Stands for the manifest that a record of format 1 lacks.
-    pub(crate) fn without_runs(digest: [u8; 32]) -> Self {
+    /// The manifest of a state without rows.
+    pub(crate) fn empty() -> Self {
         Self {
-            partitions: Vec::new(),
-            legacy: Some((Vec::new(), digest)),
+            partitions: vec![Partition::default().record()],
+            unconverted: None,
         }
     }
 
-    /// Whether all rows are in runs.
-    pub(crate) fn has_only_runs(&self) -> bool {
-        self.legacy.is_none()
+    /// Stands for the manifest that a record of format 1 lacks.
+    pub(crate) fn of_format_1(digest: [u8; 32]) -> Self {
+        Self {
+            unconverted: Some(Unconverted::all(digest)),
+            ..Self::empty()
+        }
     }
 
     /// The pages of its runs, in order.
@@ -62,15 +60,13 @@ impl Manifest {
 /// A row on disk.
 pub(crate) enum Stored {
     Run(RunRow),
-    Legacy(LegacyRow),
     Cached(Row),
 }
 
 impl Stored {
-    pub(crate) fn read(self, key: &[u8]) -> Result<Row, Fault> {
+    pub(crate) fn read(self) -> Result<Row, Fault> {
         match self {
             Self::Run(row) => row.read(),
-            Self::Legacy(bytes) => Ok(Row::decode(key, bytes.value())?.0),
             Self::Cached(row) => Ok(row),
         }
     }
@@ -79,85 +75,54 @@ impl Stored {
     pub(crate) fn header(&self) -> Option<(Revision, usize)> {
         match self {
             Self::Run(row) => Some((row.revision, row.unread_bytes()?)),
-            Self::Legacy(bytes) => {
-                let bytes = bytes.value();
-                Some((Row::stored_revision(bytes)?, Row::value_bytes(bytes)))
-            }
             Self::Cached(_) => None,
         }
     }
 }
 
 impl Tree {
-    pub(crate) fn open(
-        transaction: &ReadTransaction,
-        manifest: Manifest,
-        pages: Arc<Pages>,
-    ) -> Result<Self, Fault> {
+    /// The tree of a manifest's runs.
+    pub(crate) fn open(manifest: Manifest, pages: Arc<Pages>) -> Result<Self, Fault> {
         let partitions = manifest.partitions.into_iter();
-        let mut tree = Self {
+        let tree = Self {
             partitions: partitions.map(|it| Partition::load(it, &pages)).collect(),
             pages,
-            legacy: None,
-            legacy_readers: Arc::default(),
             released_bytes: 0,
         };
-        if let Some((start, digest)) = manifest.legacy {
-            let digest = StateDigest::from_bytes(&digest);
-            tree.open_legacy(transaction.open_table(ROWS)?, start.into(), digest);
-        }
         if !tree.ranges_join() {
             return Err(Fault::Corrupt("its partitions are out of order".into()));
         }
         Ok(tree)
     }
 
-    /// `None` in format 1.
-    pub(crate) fn manifest(&self) -> Option<Manifest> {
-        let legacy = self.legacy.as_ref();
-        (!self.partitions.is_empty()).then(|| Manifest {
+    pub(crate) fn manifest(&self) -> Manifest {
+        Manifest {
             partitions: self.partitions.iter().map(|it| it.record()).collect(),
-            legacy: legacy.map(|it| (it.start.to_vec(), it.digest.to_bytes())),
-        })
+            unconverted: None,
+        }
     }
 
     /// A tree without rows in the same file, to receive a snapshot.
     pub(crate) fn emptied(mut self) -> Self {
-        (self.partitions, self.legacy) = (Vec::new(), None);
+        self.partitions.clear();
         self
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Stored>, Fault> {
-        Ok(match self.legacy_of(key) {
-            Some(legacy) => legacy.get(key)?.map(Stored::Legacy),
-            None => self.partitions[self.part_of(key)]
-                .get(key)?
-                .map(Stored::Run),
-        })
+        let partition = &self.partitions[self.part_of(key)];
+        Ok(partition.get(key)?.map(Stored::Run))
     }
 
-    /// Whether a key belongs to a partition.
-    pub(crate) fn is_in_runs(&self, key: &[u8]) -> bool {
-        self.legacy_of(key).is_none()
-    }
-
-    fn legacy_of(&self, key: &[u8]) -> Option<&Legacy> {
-        self.legacy.as_ref().filter(|legacy| *legacy.start <= *key)
-    }
-
-    /// The number of a key's partition. The table of format 1 has the number after the last.
+    /// The number of a key's partition.
     pub(crate) fn part_of(&self, key: &[u8]) -> usize {
-        match self.legacy_of(key) {
-            Some(_) => self.partitions.len(),
-            None => self.partitions.partition_point(|it| *it.start <= *key) - 1,
-        }
+        self.partitions.partition_point(|it| *it.start <= *key) - 1
     }
 
     pub(crate) fn range(self: Arc<Self>, keys: KeyRange) -> StoredRows {
         let parts = if keys.ends_by(&keys.start) {
             0..0
         } else {
-            self.part_of(&keys.start)..self.partitions.len() + 1
+            self.part_of(&keys.start)..self.partitions.len()
         };
         let end = keys
             .end
@@ -167,7 +132,7 @@ impl Tree {
             parts: parts.start..end.map_or(parts.end, |end| self.part_of(end) + 1),
             tree: self,
             keys,
-            part: Part::None,
+            rows: None,
         }
     }
 
@@ -177,10 +142,10 @@ impl Tree {
         keys: KeyRange,
         mut visit: impl FnMut(&[u8], Revision, &[u8]) -> bool,
     ) -> Result<bool, Fault> {
-        if self.has_legacy() || keys.reverse {
+        if keys.reverse {
             for item in self.range(keys) {
                 let (key, stored) = item?;
-                let row = stored.read(&key)?;
+                let row = stored.read()?;
                 if !visit(&key, row.revision, &row.value) {
                     return Ok(false);
                 }
@@ -196,30 +161,17 @@ impl Tree {
         Ok(true)
     }
 
-    /// Whether some rows are in the table of format 1.
-    pub(crate) fn has_legacy(&self) -> bool {
-        self.legacy.is_some()
-    }
-
-    /// The format that all rows have reached.
-    pub(crate) fn format(&self) -> u32 {
-        if self.has_legacy() { 1 } else { 2 }
-    }
-
-    /// Whether each key belongs to exactly one part, and no run has keys of another part. It reads nothing from the disk.
+    /// Whether each key belongs to exactly one partition, and no run has keys of another. It reads nothing from the disk.
     pub(crate) fn ranges_join(&self) -> bool {
-        let end = self.legacy.as_ref().map(|it| &*it.start);
         let Some(last) = self.partitions.last() else {
-            return end.is_some_and(<[u8]>::is_empty);
+            return false;
         };
         let joins = |pair: &[Arc<Partition>]| {
             pair[0].start < pair[1].start && pair[0].is_within(Some(&pair[1].start))
         };
-        // Before the conversion's first step, the only partition has an empty range.
         self.partitions[0].start.is_empty()
             && self.partitions.windows(2).all(joins)
-            && end.is_none_or(|end| *last.start <= *end)
-            && last.is_within(end)
+            && last.is_within(None)
     }
 
     pub(crate) fn runs(&self) -> impl Iterator<Item = &Arc<Run>> {
@@ -237,50 +189,38 @@ impl Tree {
 pub(crate) struct StoredRows {
     tree: Arc<Tree>,
     keys: KeyRange,
-    /// The numbers of the parts that were not begun.
+    /// The numbers of the partitions that were not begun.
     parts: Range<usize>,
-    part: Part,
-}
-
-enum Part {
-    None,
-    Runs(PartitionRows),
-    Legacy(Box<LegacyRange>),
+    /// The remaining rows of the current partition.
+    rows: Option<PartitionRows>,
 }
 
 impl StoredRows {
     /// See [`PartitionRows::fill`].
     pub(crate) fn fill(&mut self, batch: &mut Batch, accepts: Accepts<'_>) -> Result<(), Fault> {
-        let Part::Runs(rows) = &mut self.part else {
+        let Some(rows) = &mut self.rows else {
             return Ok(());
         };
         let filled = rows.fill(batch, accepts);
-        filled.inspect_err(|_| (self.parts, self.part) = (0..0, Part::None))
+        filled.inspect_err(|_| (self.parts, self.rows) = (0..0, None))
     }
 
     fn next_row(&mut self) -> Result<Option<(Key, Stored)>, Fault> {
         let keys = &self.keys;
         loop {
-            let row = match &mut self.part {
-                Part::None => None,
-                Part::Runs(rows) => rows.next_row()?.map(|(key, row)| (key, Stored::Run(row))),
-                Part::Legacy(rows) => {
-                    let row = next(rows, keys.reverse).transpose()?;
-                    row.map(|(key, row)| (key.value().into(), Stored::Legacy(row)))
-                }
-            };
-            if row.is_some() {
-                return Ok(row);
+            if let Some(rows) = &mut self.rows
+                && let Some((key, row)) = rows.next_row()?
+            {
+                return Ok(Some((key, Stored::Run(row))));
             }
             let Some(number) = next(&mut self.parts, keys.reverse) else {
                 return Ok(None);
             };
-            self.part = match (self.tree.partitions.get(number), &self.tree.legacy) {
-                (Some(it), _) if !keys.reverse && keys.ends_by(&it.start) => return Ok(None),
-                (Some(it), _) => Part::Runs(PartitionRows::new(it, keys.clone())?),
-                (None, Some(legacy)) => Part::Legacy(legacy.range(keys)?.into()),
-                (None, None) => Part::None,
-            };
+            let partition = &self.tree.partitions[number];
+            if !keys.reverse && keys.ends_by(&partition.start) {
+                return Ok(None);
+            }
+            self.rows = Some(PartitionRows::new(partition, keys.clone())?);
         }
     }
 }
@@ -299,7 +239,7 @@ impl Iterator for StoredRows {
     fn next(&mut self) -> Option<Self::Item> {
         let row = self.next_row();
         if row.is_err() {
-            (self.parts, self.part) = (0..0, Part::None);
+            (self.parts, self.rows) = (0..0, None);
         }
         row.transpose()
     }

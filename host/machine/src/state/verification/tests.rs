@@ -1,15 +1,15 @@
 //! Tests of verification.
 
-use hostd_store::{Beside, FlushJob, Format, Layers, Row, Table};
+use hostd_store::{Beside, FlushJob, Layers, Table};
 
 use super::*;
 
 fn store(rows: &[(&[u8], &str)]) -> Verifier {
-    write(&Store::in_memory(), Format::Runs, rows)
+    write(&Store::in_memory(), rows)
 }
 
 /// Makes a checkpoint with these changes.
-fn write(store: &Store, format: Format, rows: &[(&[u8], &str)]) -> Verifier {
+fn write(store: &Store, rows: &[(&[u8], &str)]) -> Verifier {
     let mut layers = Layers::new(store.base());
     for (key, value) in rows {
         layers.set(
@@ -19,26 +19,25 @@ fn write(store: &Store, format: Format, rows: &[(&[u8], &str)]) -> Verifier {
         );
     }
     let position = Position { term: 1, index: 7 };
-    let job = FlushJob::new(store, &mut layers, position, format, None);
+    let job = FlushJob::new(store, &mut layers, position, None);
     job.run().unwrap();
     Verifier::new(store)
 }
 
-/// Replaces the stored bytes of a row of format 1, and leaves the digest as it is.
-fn overwrite(store: &Store, key: &'static [u8], bytes: &[u8]) {
-    let bytes = bytes.to_vec();
-    let write: Beside = Box::new(move |transaction| {
-        let rows = redb::TableDefinition::<&[u8], &[u8]>::new("rows");
-        transaction.open_table(rows)?.insert(key, &*bytes)?;
+/// Overwrites the first page of the rows with zeros.
+fn damage(store: &Store) {
+    let write: Beside = Box::new(|transaction| {
+        let pages = redb::TableDefinition::<u64, &[u8]>::new("pages");
+        transaction.open_table(pages)?.insert(0, &[0; 4080][..])?;
         Ok(())
     });
     let (mut layers, position) = (Layers::new(store.base()), Position { term: 1, index: 7 });
-    let job = FlushJob::new(store, &mut layers, position, Format::Table, Some(write));
+    let job = FlushJob::new(store, &mut layers, position, Some(write));
     job.run().unwrap();
 }
 
-fn kept_and_all(verification: &Verifier) -> ([u8; 32], Sum) {
-    match verification.latest().unwrap().answer(&RowsQuestion::Tables) {
+fn kept_and_all(rows: &Rows) -> ([u8; 32], Sum) {
+    match rows.answer(&RowsQuestion::Tables) {
         Ok(RowsAnswer::Tables { kept, all, tables }) => {
             assert_eq!(
                 tables.iter().map(|(_, sum)| sum.rows).sum::<u64>(),
@@ -52,25 +51,23 @@ fn kept_and_all(verification: &Verifier) -> ([u8; 32], Sum) {
 
 #[test]
 fn a_row_that_no_command_wrote_is_noticed() {
-    let verification = write(
-        &Store::in_memory(),
-        Format::Table,
-        &[(b"\x00a", "1"), (b"\x07b", "2"), (b"\x07c", "3")],
-    );
-    let (kept, all) = kept_and_all(&verification);
+    let with = |value| store(&[(b"\x00a", "1"), (b"\x07b", value), (b"\x07c", "3")]);
+    let original = with("2");
+    let mut rows = original.latest().unwrap();
+    let (kept, all) = kept_and_all(&rows);
     assert_eq!((kept, 3), (all.digest, all.rows));
-    // The row is whole and well formed, but no command wrote it.
-    let bytes = Row::default().encode(b"\x07b").0;
-    overwrite(&verification.store, b"\x07b", &bytes);
-    let (still, all) = kept_and_all(&verification);
+    // The row is whole and well formed, but no command of this checkpoint wrote it.
+    let other = with("");
+    rows.base = other.store.base();
+    let (still, all) = kept_and_all(&rows);
     assert_eq!(still, kept);
     assert_ne!(all.digest, kept);
 }
 
 #[test]
 fn a_damaged_row_is_a_fault() {
-    let verification = write(&Store::in_memory(), Format::Table, &[(b"\x07b", "2")]);
-    overwrite(&verification.store, b"\x07b", &[0; 20]);
+    let verification = store(&[(b"\x07b", "2")]);
+    damage(&verification.store);
     let rows = verification.latest().unwrap();
     let told = rows.answer(&RowsQuestion::Tables);
     assert!(matches!(told, Err(Fault::Corrupt(_))), "{told:?}");
@@ -81,7 +78,7 @@ fn held_rows_do_not_change() {
     let verification = store(&[(b"\x07b", "2")]);
     let held = verification.latest().unwrap();
     let before = held.answer(&RowsQuestion::Tables).unwrap();
-    write(&verification.store, Format::Runs, &[(b"\x07b", "other")]);
+    write(&verification.store, &[(b"\x07b", "other")]);
     assert_eq!(held.answer(&RowsQuestion::Tables).unwrap(), before);
 }
 

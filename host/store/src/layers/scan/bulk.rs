@@ -6,6 +6,7 @@ use crate::lsm::{Caching, KeyRange};
 use crate::memtable::versions::Change;
 use crate::memtable::{Added, Changes};
 use crate::row::key::{Remaining, Sought};
+use crate::tree::Stored;
 use crate::{Fault, Key, Layers, Revision, Row};
 
 impl Layers {
@@ -15,7 +16,7 @@ impl Layers {
             return Ok(change);
         }
         let stored = self.base.tree.load().get(key)?;
-        stored.map(|row| row.read(key)).transpose()
+        stored.map(Stored::read).transpose()
     }
 
     /// Visits the rows from `start` on and before `end`, until `visit` returns false. A long scan bypasses the block cache.

@@ -312,7 +312,7 @@ impl Scan<'_> {
             let row = match found {
                 Found::Row(row) => Ok(row),
                 Found::Stored(_) if self.ahead.keys_only => Ok(Row::default()),
-                Found::Stored(stored) => stored.read(&key),
+                Found::Stored(stored) => stored.read(),
                 Found::Tombstone { is_step: true } => {
                     if let Some(front) = &mut self.front {
                         front.last = Some(key);

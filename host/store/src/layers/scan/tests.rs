@@ -60,7 +60,7 @@ impl State {
     fn freeze(&mut self) {
         self.finish_flush();
         let position = Position { term: 1, index: 1 };
-        let job = FlushJob::new(&self.store, &mut self.layers, position, Format::Runs, None);
+        let job = FlushJob::new(&self.store, &mut self.layers, position, None);
         self.flush = Some(job);
         self.checkpoint = self.model.keys().copied().collect();
     }
