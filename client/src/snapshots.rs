@@ -48,7 +48,7 @@ impl Snapshots {
     }
 
     /// Takes a snapshot with every write that is acknowledged by now. The node reads and writes all data for it, so the request
-    /// has its own deadline, `timeout`. The file is not compressed: prefer [`Self::take_with_progress`].
+    /// has its own deadline, `timeout`. Prefer [`Self::take_with_progress`].
     pub async fn take(&self, timeout: Duration) -> Result<SnapshotInfo, CallError> {
         let timeout_ms = millis(timeout);
         let asked = SnapshotRequest::Now { timeout_ms };

@@ -1,8 +1,8 @@
 //! The bytes around an object's content. It must not know what the content is, or where it is stored.
 //!
 //! An object is `hostdarc`, a byte for the format, a byte that is 1 if it is encrypted, a zstd frame or an age file of one,
-//! the [`Hashes`] with their number, and a checksum. Format 1 lacks the hashes. Every later format has to keep the first two
-//! and the last, so that it is never taken for damage.
+//! the [`Hashes`] with their number, and a checksum. Format 1, which is only read, lacks the hashes. Every later format has to
+//! keep the first two and the last, so that it is never taken for damage.
 
 use std::io::{self, Cursor, Read as _, Write as _};
 
@@ -57,12 +57,11 @@ fn checksum(path: &str, bytes: &[u8]) -> [u8; blake3::OUT_LEN] {
     hasher.finalize().into()
 }
 
-/// Makes the object for a path: compresses the content, and encrypts it if there are recipients. Without hashes, it has
-/// format 1.
+/// Makes the object for a path: compresses the content, and encrypts it if there are recipients.
 pub fn seal(
     path: &str,
     content: &[u8],
-    hashes: Option<&Hashes>,
+    Hashes(hashes): &Hashes,
     recipients: &Recipients,
 ) -> io::Result<Bytes> {
     if content.len() as u64 > CONTENT_BYTES_MAX {
@@ -71,8 +70,7 @@ pub fn seal(
     }
     let encryptor = recipients.encryptor().map_err(io::Error::other)?;
     let mut compressor = Compressor::new(ZSTD_LEVEL)?;
-    let format = hashes.map_or(1, |_| FORMAT);
-    let mut object = [MAGIC, &[format, u8::from(encryptor.is_some())]].concat();
+    let mut object = [MAGIC, &[FORMAT, u8::from(encryptor.is_some())]].concat();
     object.reserve(compress_bound(content.len()) + blake3::OUT_LEN);
     if let Some(encryptor) = encryptor {
         let mut writer = encryptor.wrap_output(&mut object)?;
@@ -83,10 +81,8 @@ pub fn seal(
         end.set_position(end.get_ref().len() as u64);
         compressor.compress_to_buffer(content, &mut end)?;
     }
-    if let Some(Hashes(hashes)) = hashes {
-        object.extend(hashes.iter().flat_map(|hash| hash.to_le_bytes()));
-        object.extend((hashes.len() as u32).to_le_bytes());
-    }
+    object.extend(hashes.iter().flat_map(|hash| hash.to_le_bytes()));
+    object.extend((hashes.len() as u32).to_le_bytes());
     object.extend(checksum(path, &object));
     Ok(object.into())
 }
@@ -172,7 +168,7 @@ mod tests {
     const CONTENT: &[u8] = b"the password is hunter2";
 
     fn seal(path: &str, content: &[u8], recipients: &Recipients) -> io::Result<Bytes> {
-        super::seal(path, content, Some(&Hashes(vec![0, 7])), recipients)
+        super::seal(path, content, &Hashes(vec![0, 7]), recipients)
     }
 
     fn unseal(path: &str, object: &[u8], keys: &Identities) -> Result<Vec<u8>, Unreadable> {

@@ -143,8 +143,6 @@ pub const VERSION_FAIR_OUTBOX: u32 = 14;
 pub const VERSION_WIPES: u32 = 14;
 /// All nodes can tell what a whole transaction has changed, which its undo needs.
 pub const VERSION_TRANSACTION_EFFECTS: u32 = 14;
-/// Nodes write their archives in format 2, which an older hostd cannot read.
-pub const VERSION_LINKED_BACKUP: u32 = 14;
 /// Fuel bounds the background work of an entry, steps that keep failing are delayed, and those of jobs are counted.
 pub const VERSION_TURNS: u32 = 14;
 /// The memory of a plugin that asks for it is reset after each call.

@@ -36,8 +36,7 @@ pub enum SnapshotRequest {
         /// How long the node may take, in milliseconds.
         timeout_ms: u32,
     },
-    /// As `Now` or `Alone`, but it may take any time, and the file has the newest format that the cluster version allows.
-    /// Those two always make format 1, which all their clients can check. Nodes with cluster version 13 or later know it.
+    /// As `Now` or `Alone`, but it may take any time.
     Take {
         /// Whether to take it as `Alone` does.
         alone: bool,

@@ -17,9 +17,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 use hostd_machine::{Names, RowsQuestion, Sum};
-use hostd_protocol::{
-    Failure, FailureCode, Verdict, Verified, VerifiedNode, hex, operation::PROGRESS,
-};
+use hostd_protocol::{Failure, FailureCode, Verdict, Verified, VerifiedNode, hex};
 use hostd_replica::{
     Replica,
     inspect::{Inspector, Meter},
@@ -64,15 +62,11 @@ impl Verification {
         self.verify_within(Limit::Deadline(deadline))
     }
 
-    /// As [`Self::verify`], but waits for each member until it has made no progress for `stall`. Below cluster version 13
-    /// members report none.
+    /// As [`Self::verify`], but waits for each member until it has made no progress for `stall`.
     pub fn verify_unless_stalled(
         &self,
         stall: Duration,
     ) -> BoxFuture<'_, Result<Verified, Failure>> {
-        if self.replica.views().latest().cluster_version() < PROGRESS.version {
-            return self.verify(Instant::now() + stall);
-        }
         self.verify_within(Limit::Stall(stall))
     }
 

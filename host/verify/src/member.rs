@@ -22,7 +22,7 @@ const FOREVER: Duration = Duration::from_hours(365 * 24);
 pub(super) enum Limit {
     /// At this time.
     Deadline(Instant),
-    /// When it has read no row for so long. Needs cluster version 13.
+    /// When it has read no row for so long.
     Stall(Duration),
 }
 

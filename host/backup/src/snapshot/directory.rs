@@ -71,7 +71,6 @@ impl SnapshotDirectory {
         cluster: &str,
         time: TimeNs,
         reader: SnapshotReader,
-        format: u32,
         on_chunk: impl Fn(Result<Vec<u8>, Fault>) -> io::Result<Vec<u8>>,
     ) -> Result<SnapshotInfo, SnapshotError> {
         create_private(&self.0).map_err(SnapshotError::io("create", &self.0))?;
@@ -87,7 +86,7 @@ impl SnapshotDirectory {
         let id = Id::new(position, time);
         let (unfinished, path) = (self.0.join(UNFINISHED), self.path(id));
         let written = hostd_files::create(&unfinished)
-            .and_then(|file| format::write_chunks(file, format, &header, reader.map(on_chunk)))
+            .and_then(|file| format::write_chunks(file, &header, reader.map(on_chunk)))
             .and_then(|_| hostd_files::rename_durably(&unfinished, &path))
             // The directory itself may be new.
             .and_then(|()| File::open(self.0.join(".."))?.sync_all());
@@ -112,11 +111,10 @@ impl SnapshotDirectory {
         Ok(found)
     }
 
-    /// The log index of the newest one, if it has this format.
-    pub(crate) fn newest_index(&self, format: u32) -> Option<u64> {
+    /// The log index of the newest one, if its header can be read.
+    pub(crate) fn newest_index(&self) -> Option<u64> {
         let id = self.ids().ok()?.pop()?;
-        let file = SnapshotFile::open(&self.path(id)).ok()?;
-        (file.format == format).then_some(id.index)
+        SnapshotFile::open(&self.path(id)).ok().map(|_| id.index)
     }
 
     /// A part of one's file; `None` when there is no such snapshot.

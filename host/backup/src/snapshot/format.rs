@@ -24,10 +24,10 @@ use serde::{Deserialize, Serialize};
 use super::error::SnapshotError;
 
 const MAGIC: [u8; 8] = *b"HOSTDSNP";
-/// The newest format.
-pub(super) const FORMAT: u32 = 2;
-/// The format that every release reads.
-pub(super) const UNCOMPRESSED: u32 = 1;
+/// The format that is written.
+const FORMAT: u32 = 2;
+/// The format that is only read.
+const UNCOMPRESSED: u32 = 1;
 /// A file is synced in steps of this size. One sync of gigabytes would stall the log on the same disk, and show no progress.
 const SYNC_BYTES: u64 = 8 << 20;
 const HEADER_BYTES_MAX: u32 = 64 << 10;
@@ -75,26 +75,22 @@ pub struct Checked {
 /// Writes a snapshot's file with what `reader` reads. Returns the size.
 pub fn write(file: File, header: &SnapshotHeader, reader: SnapshotReader) -> io::Result<u64> {
     let chunks = reader.map(|chunk| chunk.map_err(io::Error::other));
-    write_chunks(file, FORMAT, header, chunks)
+    write_chunks(file, header, chunks)
 }
 
 pub(super) fn write_chunks(
     file: File,
-    format: u32,
     header: &SnapshotHeader,
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
 ) -> io::Result<u64> {
     let mut out = Hashing::new(BufWriter::new(Syncing::new(file)));
     out.write_all(&MAGIC)?;
-    out.write_all(&format.to_le_bytes())?;
+    out.write_all(&FORMAT.to_le_bytes())?;
     let header = codec::encode(header);
     out.write_all(&length(&header)?)?;
     out.write_all(&header)?;
     for chunk in chunks {
-        let chunk = match format {
-            UNCOMPRESSED => chunk?,
-            _ => compress(&chunk?)?,
-        };
+        let chunk = compress(&chunk?)?;
         out.write_all(&length(&chunk)?)?;
         out.write_all(&chunk)?;
     }
@@ -149,7 +145,7 @@ type Input = Hashing<BufReader<Box<dyn Read + Send + Sync>>>;
 pub struct SnapshotFile {
     path: PathBuf,
     header: SnapshotHeader,
-    pub(super) format: u32,
+    format: u32,
     input: Input,
     progress: Box<dyn FnMut(u64) + Send + Sync>,
 }

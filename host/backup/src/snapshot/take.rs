@@ -6,9 +6,7 @@ use std::{io, ops::Range, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use hostd_machine::{Fault, Machine, SnapshotReader};
-use hostd_protocol::{
-    Failure, FailureCode, NO_SUCH_SNAPSHOT, SnapshotInfo, cause::FailureCause, operation::PROGRESS,
-};
+use hostd_protocol::{Failure, FailureCode, NO_SUCH_SNAPSHOT, SnapshotInfo, cause::FailureCause};
 use hostd_replica::{
     Replica,
     inspect::{Inspector, Meter, SpoolFile, stopped},
@@ -21,10 +19,7 @@ use tokio::{
 };
 
 use super::{
-    directory::SnapshotDirectory,
-    error::SnapshotError,
-    format::{FORMAT, UNCOMPRESSED},
-    restore::STATE_GROWTH_BYTES,
+    directory::SnapshotDirectory, error::SnapshotError, restore::STATE_GROWTH_BYTES,
     survivor::apply_rest,
 };
 use crate::history::{History, HistoryError, Replays};
@@ -51,7 +46,7 @@ impl Snapshots {
     }
 
     /// Takes a snapshot of everything that is acknowledged now, and keeps its file here. The cluster
-    /// goes on meanwhile. The file is not compressed, so that every client can check it.
+    /// goes on meanwhile.
     ///
     /// # Errors
     /// `overloaded` while one is being taken here, `invalid_argument` when nothing has changed since
@@ -59,12 +54,12 @@ impl Snapshots {
     #[inline(never)]
     pub fn take_snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
         Box::pin(async move {
-            let turn = self.prepare_snapshot(UNCOMPRESSED, deadline).await?;
-            self.keep_durable(UNCOMPRESSED, turn).await
+            let turn = self.prepare_snapshot(deadline).await?;
+            self.keep_durable(turn).await
         })
     }
 
-    /// As [`Self::take_snapshot`] or [`Self::take_snapshot_alone`], in the newest format that all members can restore.
+    /// As [`Self::take_snapshot`] or [`Self::take_snapshot_alone`], but it may take any time.
     ///
     /// # Errors
     /// Also `timeout`, when it has made no progress for `stall`.
@@ -75,15 +70,11 @@ impl Snapshots {
         stall: Duration,
     ) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
         Box::pin(async move {
-            let is_old = self.replica.views().latest().cluster_version() < PROGRESS.version;
-            let format = if is_old { UNCOMPRESSED } else { FORMAT };
             let write = if alone {
-                self.keep_applied(format)
+                self.take_snapshot_alone()
             } else {
-                let turn = self
-                    .prepare_snapshot(format, Instant::now() + stall)
-                    .await?;
-                Box::pin(self.keep_durable(format, turn))
+                let turn = self.prepare_snapshot(Instant::now() + stall).await?;
+                Box::pin(self.keep_durable(turn))
             };
             self.read
                 .unless_stalled(stall, write)
@@ -103,14 +94,10 @@ impl Snapshots {
     }
 
     /// Brings everything that is acknowledged now into a durable checkpoint.
-    async fn prepare_snapshot(
-        &self,
-        format: u32,
-        deadline: Instant,
-    ) -> Result<OwnedMutexGuard<()>, Failure> {
+    async fn prepare_snapshot(&self, deadline: Instant) -> Result<OwnedMutexGuard<()>, Failure> {
         let turn = self.one_snapshot()?;
         self.replica.check_space()?;
-        let newest = self.snapshot_directory().newest_index(format);
+        let newest = self.snapshot_directory().newest_index();
         self.replica.read_barrier(deadline).await?;
         if newest.is_some_and(|newest| self.replica.is_unchanged_since(newest)) {
             return Err(nothing_new());
@@ -143,11 +130,7 @@ impl Snapshots {
         Ok(one)
     }
 
-    async fn keep_durable(
-        &self,
-        format: u32,
-        turn: OwnedMutexGuard<()>,
-    ) -> Result<SnapshotInfo, Failure> {
+    async fn keep_durable(&self, turn: OwnedMutexGuard<()>) -> Result<SnapshotInfo, Failure> {
         let Some(reader) = self.replica.durable_state().await? else {
             return Err(Failure::new(
                 FailureCode::InvalidArgument,
@@ -160,7 +143,7 @@ impl Snapshots {
         let this = self.clone();
         let add = move || {
             let _turn = turn;
-            snapshots.add(&cluster, time, reader, format, |chunk| {
+            snapshots.add(&cluster, time, reader, |chunk| {
                 // The rest of the disk is for the clients' writes.
                 if this.replica.check_space().is_err() {
                     return Err(io::ErrorKind::StorageFull.into());
@@ -182,13 +165,9 @@ impl Snapshots {
     /// As [`Self::take_snapshot`].
     #[inline(never)]
     pub fn take_snapshot_alone(&self) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
-        self.keep_applied(UNCOMPRESSED)
-    }
-
-    fn keep_applied(&self, format: u32) -> BoxFuture<'_, Result<SnapshotInfo, Failure>> {
         Box::pin(async move {
             let turn = self.one_snapshot()?;
-            let newest = self.snapshot_directory().newest_index(format);
+            let newest = self.snapshot_directory().newest_index();
             // It is as of an entry behind the last one.
             if newest.is_some_and(|newest| newest > self.replica.applied_index()) {
                 return Err(nothing_new());
@@ -209,9 +188,7 @@ impl Snapshots {
                     let mut machine = Machine::open(engine.clone(), state)?;
                     let reader = play(&this, history, &mut machine, checkpoint)?;
                     let added = snapshots
-                        .add(&cluster, time, reader, format, |chunk| {
-                            this.count_chunk(chunk)
-                        })
+                        .add(&cluster, time, reader, |chunk| this.count_chunk(chunk))
                         .map_err(io::Error::other);
                     Ok(added?)
                 })

@@ -103,7 +103,7 @@ impl<'a> Uploader<'a> {
         let archive = self.archive.clone();
         let recipients = self.archiving.settings.recipients.clone();
         move |name, content, hashes| {
-            hostd_archive::seal(&archive.path(name), content, Some(hashes), &recipients)
+            hostd_archive::seal(&archive.path(name), content, hashes, &recipients)
         }
     }
 

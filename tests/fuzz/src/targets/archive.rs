@@ -132,13 +132,7 @@ fn envelope(bytes: &[u8]) {
 }
 
 fn sealed(content: &[u8]) -> bytes::Bytes {
-    seal(
-        "path",
-        content,
-        Some(&Hashes(vec![0, 1])),
-        &Recipients::default(),
-    )
-    .expect("it is small")
+    seal("path", content, &Hashes(vec![0, 1]), &Recipients::default()).expect("it is small")
 }
 
 fn changed_rows(bytes: &[u8]) {
