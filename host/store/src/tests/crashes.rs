@@ -318,7 +318,8 @@ fn a_conversion_resumes_after_a_power_cut_or_a_full_disk() {
         assert!(whole.store.writer().tree().partitions.len() > 2);
         whole.check_cuts();
         let tables = whole.store.read_beside(|database| {
-            let tables = database.begin_read()?.list_tables()?;
+            let transaction = database.begin_read()?;
+            let tables = transaction.list_tables()?;
             Ok(tables.map(|it| it.name().to_owned()).collect::<Vec<_>>())
         });
         let tables = tables.unwrap();

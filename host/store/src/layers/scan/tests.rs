@@ -5,7 +5,7 @@ use rand_core::{Rng as _, SeedableRng as _};
 use rand_pcg::Pcg64;
 
 use super::*;
-use crate::{FlushJob, Format, Position, Store, WriteSet};
+use crate::{FlushJob, Position, Store, WriteSet};
 
 thread_local! {
     /// How many tombstones and gaps the scans of this thread have passed.
