@@ -4,6 +4,7 @@
 //! Pages never change and their numbers only rise, so what is written meanwhile lies ahead of the copy.
 
 use std::ops::{Bound, Range};
+use std::sync::atomic::Ordering::Relaxed;
 
 use redb::{
     ReadableDatabase, ReadableTable as _, ReadableTableMetadata, TableDefinition, WriteTransaction,
@@ -66,9 +67,9 @@ impl Writer {
     /// What the pages of all runs take, those of older checkpoints too.
     pub(crate) fn used_bytes(&self) -> Result<u64, Fault> {
         let pages = optional(&self.database.begin_read()?, PAGES)?;
-        Ok(pages
-            .map_or(Ok(0), |it| it.len())?
-            .saturating_mul(DISK_PAGE_BYTES))
+        let count = pages.map_or(Ok(0), |it| it.len())?;
+        // redb does not verify its count. A damaged one must not make sums of sizes overflow.
+        Ok(count.min(self.tree().pages.next.load(Relaxed)) * DISK_PAGE_BYTES)
     }
 
     fn is_too_large(&mut self, file: &dyn StateFile) -> Result<bool, Fault> {
