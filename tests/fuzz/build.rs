@@ -46,6 +46,7 @@ fn main() {
             max_memory32_bytes: 4 << 20,
             reference_types_enabled: number % 4 == 1,
             simd_enabled: number % 3 == 0,
+            compact_imports_enabled: false,
             threads_enabled: false,
             gc_enabled: false,
             exceptions_enabled: false,

@@ -68,6 +68,7 @@ fn config(number: usize) -> Config {
         table_max_size_required: true,
         max_element_segments: 3,
         max_elements: 10,
+        compact_imports_enabled: false,
         exceptions_enabled: false,
         gc_enabled: false,
         memory64_enabled: false,

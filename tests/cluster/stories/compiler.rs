@@ -11,7 +11,7 @@ use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for};
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::SeedableRng as _;
 
-use crate::live_plugins::{file_ok, fixture, plugin, slow_to_compile, with_version};
+use crate::live_plugins::{file_ok, fixture, plugin, slow_to_compile};
 use crate::support::{Load, story, story_with};
 
 /// The most memory that a node may have after any of these files.
@@ -99,8 +99,8 @@ fn generated_components_are_installed_or_refused_with_a_cause() {
 fn a_component_that_needs_gigabytes_is_refused_by_nodes_and_by_hostctl() {
     story(3, |cluster| {
         let load = Load::start(cluster)?;
-        let component = [fs::read(fixture("tally")?)?, shapes::nested(40)].concat();
-        let file = write(cluster, "nested", &component)?;
+        let component = [fs::read(fixture("tally")?)?, shapes::elements(1_000_000)].concat();
+        let file = write(cluster, "elements", &component)?;
         for verb in ["check", "install"] {
             let answer = plugin(cluster, &[verb, &file.to_string_lossy()])?;
             let said = format!("{}{}", answer.stdout, answer.stderr);
@@ -149,8 +149,7 @@ fn an_endless_compilation_holds_up_no_rollback_no_other_file_and_no_stop() {
         plugin(cluster, &["rollback", "ticket", "--allow-breaking"])?.ok()?;
         install.kill()?;
         install.wait()?;
-        let other = with_version(cluster, "tally", "1.0.0", "1.7.0")?;
-        ensure!(file_ok(cluster, "install", &other)? == "installed: tally 1.7.0");
+        ensure!(file_ok(cluster, "install", &fixture("tally")?)? == "installed: tally 1.0.0");
         wait_ended(compiler)?;
 
         plugin(cluster, &["remove", "tally", "--purge", "--yes"])?.ok()?;

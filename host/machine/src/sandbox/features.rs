@@ -6,7 +6,7 @@ use super::PluginError;
 use super::meter::FEATURES;
 
 /// The features that compilers can turn on, with their usual names.
-const NAMES: [(Features, &str); 8] = [
+const NAMES: [(Features, &str); 9] = [
     (
         Features::THREADS.union(Features::SHARED_EVERYTHING_THREADS),
         "threads (shared memory and atomics)",
@@ -19,6 +19,7 @@ const NAMES: [(Features, &str); 8] = [
         Features::GC_TYPES,
         "garbage collection (structs, arrays and externref)",
     ),
+    (Features::COMPACT_IMPORTS, "compact imports"),
     (Features::MEMORY64, "memory64"),
     (Features::RELAXED_SIMD, "relaxed SIMD"),
     (Features::WIDE_ARITHMETIC, "wide arithmetic"),

@@ -21,7 +21,7 @@ fn text(items: &str) -> Vec<u8> {
 }
 
 /// Each component instantiates the one inside it twice. It fits a plugin that has no nested component of its own.
-pub(super) fn nested(depth: usize) -> Vec<u8> {
+fn nested(depth: usize) -> Vec<u8> {
     let (mut twice, mut inner) = (ComponentInstanceSection::new(), Component::new());
     let arguments: [(&str, ComponentExportKind, u32); 0] = [];
     twice.instantiate(0, arguments).instantiate(0, arguments);
@@ -35,6 +35,11 @@ pub(super) fn nested(depth: usize) -> Vec<u8> {
     NestedComponentSection(&inner).append_to_component(&mut sections);
     twice.append_to_component(&mut sections);
     sections
+}
+
+/// A list of functions that nothing uses.
+pub(super) fn elements(count: usize) -> Vec<u8> {
+    text(&format!("(func) (elem func {})", "0 ".repeat(count)))
 }
 
 /// A number up to `max`. Each number of digits is equally likely.
@@ -68,9 +73,7 @@ pub(super) fn generate(random: &mut SplitMix64) -> Vec<(String, Vec<u8>)> {
     type Shape = fn(usize) -> Vec<u8>;
     let shapes: [(&str, usize, Shape); 7] = [
         ("nested components", 16, nested),
-        ("elements", 100_000, |count| {
-            text(&format!("(func) (elem func {})", "0 ".repeat(count)))
-        }),
+        ("elements", 100_000, elements),
         ("br_on_null", 2_000, |count| {
             let branches = "(drop (br_on_null 0 (local.get 0)))".repeat(count);
             text(&format!("(func (param funcref) {branches})"))
