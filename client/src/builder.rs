@@ -77,12 +77,6 @@ impl Builder {
         self
     }
 
-    /// The same as [`Builder::attempt_timeout`], under its first name.
-    #[must_use]
-    pub fn patience(self, attempt_timeout: Duration) -> Self {
-        self.attempt_timeout(attempt_timeout)
-    }
-
     /// Connects through this endpoint instead of the client's own sockets. It must be able to reach every address.
     #[must_use]
     pub fn endpoint(mut self, endpoint: quinn::Endpoint) -> Self {

@@ -41,7 +41,7 @@ enum Chore {
     Tracker,
     /// Runs the tests that need only Rust; with --long or --all the others; or one test by its name
     Test(check::Options),
-    /// Checks this tree against a release: its Rust API, its examples, and rolling upgrades from its programs
+    /// Checks this tree against a release: its examples, and rolling upgrades from its programs
     Compat(compat::Options),
     /// Builds hostd, hostctl (release) and the plugins
     Build,

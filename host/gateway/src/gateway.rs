@@ -52,12 +52,8 @@ pub struct Listeners {
 
 impl Listeners {
     /// Opens UDP and TCP at `address`; port 0 means any port that is free for both. `require` says what RESP and HTTP
-    /// clients must use.
-    #[expect(
-        clippy::unused_async,
-        reason = "it needs a runtime, and released callers await it"
-    )]
-    pub async fn bind(
+    /// clients must use. It needs a Tokio runtime.
+    pub fn bind(
         address: SocketAddr,
         credentials: &Credentials,
         require: Require,

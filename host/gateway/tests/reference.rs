@@ -120,7 +120,6 @@ async fn errors_are_answered_as_the_table_says() {
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
     let listeners = Listeners::bind(any, &credentials, Require::Nothing)
-        .await
         .unwrap();
     let address = listeners.quic.local_addr().unwrap();
     let errors: Arc<[CallError]> = errors().into();

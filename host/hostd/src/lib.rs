@@ -12,7 +12,6 @@ mod audit;
 mod backup;
 mod certificates;
 pub mod command_line;
-mod compat;
 pub mod config;
 pub mod confirm_move;
 mod data_dir;
@@ -59,7 +58,6 @@ mod webhook_secrets;
 mod write_buffer;
 
 pub use audit::AuditLog;
-pub use compat::{Config, Doors, ExtendedConfig, Ground, TcpDoor, options};
 pub use config::{
     CertificateFiles, ConfigError, DEFAULT_IDENTITY, Formation, NodeConfig, Peers, Pki, Secret,
 };

@@ -43,7 +43,7 @@ impl PluginFile {
 ///
 /// # Errors
 /// Names the file, which cannot be read or is larger than a component may be.
-pub fn read_plugin(path: &Path) -> Result<Vec<u8>, ConfigError> {
+pub(crate) fn read_plugin(path: &Path) -> Result<Vec<u8>, ConfigError> {
     let file = match locate_plugin(path).map_err(|error| ConfigError::plugin(path, error))? {
         Location::File(file) => file,
         Location::BuiltIn(component) => return Ok(component.to_vec()),

@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use clap::Command;
-use hostd::options::ExtendedOptions;
+use clap::{Command, CommandFactory as _, Parser as _};
+use hostd::ConfigError;
+use hostd::command_line::CommandLine;
 
 /// How an option can be set.
 #[derive(Debug, PartialEq, Eq)]
@@ -83,9 +84,21 @@ fn offered(command: &Command, keys: &BTreeSet<String>) -> ByFlag<Names> {
     flags.collect()
 }
 
+/// The options of a configuration file with this text, or what is wrong with it.
+fn from_file(text: &str) -> Result<CommandLine, String> {
+    let file = tempfile::NamedTempFile::new().expect("a file can be made");
+    std::fs::write(&file, text).expect("it can be written");
+    let path = file.path().to_str().expect("its path is text");
+    let options = CommandLine::try_parse_from(["hostd", "--config", path]).expect("flags parse");
+    options.with_file().map_err(|error| match error {
+        ConfigError::File { detail, .. } => detail,
+        other => panic!("{other}"),
+    })
+}
+
 /// The keys that the configuration file may have, read from the error about an unknown key.
 fn keys() -> BTreeSet<String> {
-    let refused = ExtendedOptions::from_toml("no-such-key = 1").expect_err("it is refused");
+    let refused = from_file("no-such-key = 1").expect_err("it is refused");
     let known = refused.split_once("expected one of ");
     let (_, known) = known.expect("the keys are listed");
     // These are uhaha's spellings of other keys.
@@ -95,10 +108,8 @@ fn keys() -> BTreeSet<String> {
 
 /// The configuration that a node makes of its flags, as text.
 fn configured(flags: &[&str]) -> String {
-    let matches = ExtendedOptions::command().get_matches_from([&["hostd"], flags].concat());
-    let options = ExtendedOptions::from_matches(&matches).expect("flags parse");
-    let level = options.base.log_level.unwrap_or_default();
-    let format = options.base.log_format.unwrap_or_default();
+    let options = CommandLine::try_parse_from([&["hostd"], flags].concat()).expect("flags parse");
+    let (level, format) = options.logging();
     let config = options.into_config().expect("values are valid");
     format!("{level:?} {format:?} {config:?}")
 }
@@ -120,7 +131,7 @@ fn compare(documented: &ByFlag<Names>, offered: &ByFlag<Names>) {
 fn every_option_of_a_node_is_documented_with_its_default() {
     let (names, defaults) = documented("## hostd");
     let keys = keys();
-    compare(&names, &offered(&ExtendedOptions::command(), &keys));
+    compare(&names, &offered(&CommandLine::command(), &keys));
     for key in keys {
         assert!(names.contains_key(&key), "the key {key} has no flag");
     }
@@ -137,7 +148,7 @@ fn every_option_of_a_node_is_documented_with_its_default() {
 
 #[test]
 fn every_option_of_other_commands_is_documented_with_its_default() {
-    let hostd = ExtendedOptions::command();
+    let hostd = CommandLine::command();
     for name in ["recover-cluster", "recover-entry", "dev"] {
         let (names, defaults) = documented(&format!("## hostd {name}"));
         let command = hostd.find_subcommand(name).expect("there is one");
@@ -223,12 +234,12 @@ fn providers_are_the_same_by_flags_and_in_the_file() {
         inline,
         &format!("jwt-provider = ['{staff}', '{shop}']"),
     ] {
-        let config = ExtendedOptions::from_toml(file)
+        let config = from_file(file)
             .unwrap()
             .into_config()
             .unwrap();
-        assert_eq!(config.jwt_providers[0].audiences, ["a", "b"]);
-        assert_eq!(config.jwt_providers[1].clients, ["c"]);
+        assert_eq!(config.access.jwt_providers[0].audiences, ["a", "b"]);
+        assert_eq!(config.access.jwt_providers[1].clients, ["c"]);
         assert!(by_flags.ends_with(&format!("{config:?}")), "{config:?}");
     }
 }
@@ -254,7 +265,7 @@ fn providers_that_would_accept_too_much_are_refused() {
         let file = format!(
             "jwt-issuer = 'https://a'\njwt-audience = 'a'\njwt-provider = ['name=s,issuer=https://s,client=c', '{provider}']"
         );
-        let refused = ExtendedOptions::from_toml(&file).unwrap().into_config();
+        let refused = from_file(&file).unwrap().into_config();
         let refused = refused.unwrap_err().to_string();
         assert!(
             refused.starts_with("--jwt-provider: ") && refused.contains(reason),
@@ -273,7 +284,7 @@ fn mistakes_about_providers_in_a_file_name_their_line() {
         ("[[jwt-provider]]\nauth = 'secret'", "move it up"),
         ("[[jwt-provider]]\nnode-id = 2", "move it up"),
     ] {
-        let error = ExtendedOptions::from_toml(file).unwrap_err();
+        let error = from_file(file).unwrap_err();
         assert!(
             error.starts_with("line 2: ") && error.contains(advice),
             "{error}"
@@ -285,12 +296,12 @@ fn mistakes_about_providers_in_a_file_name_their_line() {
 #[test]
 fn memory_is_a_size_that_is_large_enough() {
     let read = |value: &str| {
-        let options = ExtendedOptions::from_toml(&format!("memory = {value}")).unwrap();
+        let options = from_file(&format!("memory = {value}")).unwrap();
         options.into_config().map_err(|error| error.to_string())
     };
     for value in ["'1GiB'", "'1Gi'", "1073741824"] {
         let config = read(value).unwrap();
-        assert_eq!(config.memory_bytes, Some(1 << 30));
+        assert_eq!(config.memory.budget_bytes, Some(1 << 30));
         assert!(configured(&["--memory", "1GiB"]).ends_with(&format!("{config:?}")));
     }
     for (value, advice) in [

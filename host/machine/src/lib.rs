@@ -29,7 +29,6 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod access;
-mod compat;
 mod data;
 mod deploy;
 mod erasure;

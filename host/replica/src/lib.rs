@@ -118,7 +118,3 @@ pub use status::Warner;
 pub use traces::{TraceKeeper, TraceTask};
 pub use watch::{Watching, is_far_ahead};
 pub use writes::Reader;
-
-// Names that the crate `hostd` has released.
-#[doc(hidden)]
-pub use config::{DiskSpace as Room, MeasureDiskSpace as MeasureRoom};

@@ -1,11 +1,11 @@
-//! Runs a hostd node within this process, and is its client too. This program uses only what hostd's first version
-//! (`af22b3f`) had, so it must compile unchanged with every later one, and do the same.
+//! Runs a hostd node within this process, and is its client too. This program uses only what the manual shows, so it must
+//! compile unchanged with later releases, and do the same.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hostd::{Config, Node};
+use hostd::{Node, NodeConfig};
 use hostd_client::{
     CallOptions, ChangeEvent, Client, Consistency, Credentials, Reply, Start, Subject, Watch,
     WatchItem, Watcher,
@@ -31,17 +31,14 @@ async fn main() -> Result<()> {
     let notes = node.call("somebody", "notes", NOTHING).await?;
     assert_eq!(notes, names(&["party", "shopping"]));
     node.shutdown().await;
-    println!("the node, its client and the plugin work as in the first version");
+    println!("the node, its client and the plugin work");
     Ok(())
 }
 
 async fn start(plugin: &Path, data: &Path) -> Result<Node> {
-    let config = Config {
-        plugins: vec![plugin.to_owned()],
-        sync: false,
-        ..Config::new(data)
-    };
-    Ok(Node::start(config).await?)
+    let mut config = NodeConfig::new(data);
+    config.plugins.files.push(plugin.to_owned());
+    Ok(Node::builder(config).start().await?)
 }
 
 fn names(names: &[&str]) -> Reply {

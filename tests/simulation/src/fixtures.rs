@@ -149,7 +149,7 @@ impl Fixtures {
             members: Vec::new(),
             beats: Vec::new(),
             webhook_secrets: None,
-            client_memory_bytes: hostd::Config::new("").client_memory_bytes,
+            client_memory_bytes: hostd::NodeConfig::new("").memory.client_bytes,
             directory: directory.to_owned(),
         })
     }

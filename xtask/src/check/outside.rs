@@ -1,4 +1,4 @@
-//! Builds and runs `tests/outside`: a program and a plugin that use hostd as its first version allowed.
+//! Builds and runs `tests/outside`: a program and a plugin that use hostd as the manual shows.
 
 use std::process::Command;
 

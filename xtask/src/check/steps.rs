@@ -14,7 +14,7 @@ use super::{
 };
 use crate::build::{self, Build};
 use crate::package::{self, Compression};
-use crate::{bench, compat, demo, docs, release, run, sim};
+use crate::{bench, demo, docs, release, run, sim};
 
 /// `cargo xtask test`. It needs only Rust, and builds only what it runs. It has no linter, because those change with each Rust.
 pub(super) const SHORT: &[&Step] = &[
@@ -44,7 +44,6 @@ pub(super) const LONG: &[&Step] = &[
     &TOOLS,
     &CLIPPY,
     &DOCTESTS,
-    &API,
     &OUTSIDE,
 ];
 
@@ -480,20 +479,11 @@ pub(super) const NEMESIS: Step = Step {
 
 const OUTSIDE: Step = Step {
     name: "outside",
-    what: "a program and a plugin for the first version of hostd compile and run",
+    what: "a program and a plugin in a workspace of their own compile and run",
     lane: Lane::Computing,
     seconds: 50,
     targets: &["--bin=hostd"],
     run: |_, build| passed(outside::check(build)),
-};
-
-const API: Step = Step {
-    name: "api",
-    what: "the public Rust API has everything that the newest release had",
-    lane: Lane::Computing,
-    seconds: 180,
-    targets: &["--bin=hostd"],
-    run: |_, build| passed(compat::check_api(build)),
 };
 
 pub(super) const COSTS: Step = Step {

@@ -20,8 +20,8 @@ const CRATES: [&str; 3] = ["plugins", "plugins/recipes", BOX_OFFICE];
 /// Directories with plugins in other languages.
 const OTHER_PLUGINS: [&str; 2] = ["guest-sdk/go/examples", "guest-sdk/typescript/examples"];
 
-/// Programs that use the libraries.
-const PROGRAMS: [&str; 2] = ["host/hostd/examples/embed.rs", "tests/outside/src/main.rs"];
+/// A program that embeds a node.
+const EMBEDDER: &str = "host/hostd/examples/embed.rs";
 
 const BOX_OFFICE: &str = "examples/box-office";
 
@@ -29,10 +29,8 @@ const BOX_OFFICE: &str = "examples/box-office";
 const EXAMPLE_TIMEOUT: Duration = Duration::from_mins(10);
 
 pub(super) fn check(release: &Release, today: &Artifacts, libraries: &Libraries) -> Result<()> {
-    for program in PROGRAMS.iter().filter(|path| release.has(path)) {
-        let names = ["hostd", "hostd_client", "hostd_protocol", "tokio"];
-        libraries.check_program(&release.tree.root.join(program), &names)?;
-    }
+    let names = ["hostd", "hostd_client", "hostd_protocol", "tokio"];
+    libraries.check_program(&release.tree.root.join(EMBEDDER), &names)?;
     let tree = mixed_tree(release)?;
     plugins(release, today, &tree)?;
     clients(release, today, &tree)

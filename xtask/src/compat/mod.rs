@@ -1,6 +1,5 @@
 //! `cargo xtask compat`: checks this tree against a released commit, which it builds from git.
 
-mod api;
 mod clients;
 mod examples;
 mod libraries;
@@ -18,7 +17,6 @@ use cluster_tests::{Artifacts, Signal};
 
 use crate::build::{self, Build};
 use crate::plugins;
-pub(crate) use api::check_recorded as check_api;
 pub(crate) use libraries::Libraries;
 use release::{NEWEST, Release};
 
@@ -35,8 +33,6 @@ pub(crate) struct Options {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Check {
-    /// Code that uses the release's public Rust API still compiles
-    Api,
     /// The release's examples and templates work with today's SDKs and clients
     Examples,
     /// A rolling upgrade under load, in which nodes are stopped
@@ -63,7 +59,6 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         let (name, begun) = (format!("{check:?}").to_lowercase(), Instant::now());
         eprintln!("\n=== {name}");
         let result = match check {
-            Check::Api => api::check(&release, Build::Incremental),
             Check::Examples => examples::check(&release, &today, &libraries),
             Check::Sigterm => upgrade(Signal::Term),
             Check::Sigkill => upgrade(Signal::Kill),

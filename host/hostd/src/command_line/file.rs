@@ -64,7 +64,7 @@ pub(super) fn with_dashes(toml: &str) -> String {
     lines.collect()
 }
 
-pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|error| error.to_string())
 }
 

@@ -65,14 +65,11 @@ impl Flags {
         })
     }
 
-    /// Takes the flags from the configuration file that are not set yet. `parse` reads its text.
-    pub(crate) fn with_file(
-        self,
-        parse: fn(&str) -> Result<Self, String>,
-    ) -> Result<Self, ConfigError> {
+    /// Takes the flags from the configuration file that are not set yet.
+    pub(crate) fn with_file(self) -> Result<Self, ConfigError> {
         match &self.node.config {
             Some(path) => {
-                file::read(path, parse).map(|file| self.or(file, &|it| std::env::var_os(it)))
+                file::read(path, Self::from_toml).map(|file| self.or(file, &|it| std::env::var_os(it)))
             }
             None => Ok(self),
         }

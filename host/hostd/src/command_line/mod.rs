@@ -3,15 +3,15 @@
 //! The flags of each subject are declared in [`config`](crate::config). `sources` and `file` read them, and `flags` makes a
 //! [`NodeConfig`] of all.
 
-pub(crate) mod file;
-pub(crate) mod flags;
-pub(crate) mod other_systems;
+mod file;
+mod flags;
+mod other_systems;
 mod peers;
-pub(crate) mod sources;
+mod sources;
 #[cfg(test)]
 mod tests;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 use hostd_install::InstallFiles;
 
 use self::flags::Flags;
@@ -31,10 +31,10 @@ pub struct CommandLine {
     #[command(subcommand)]
     pub task: Option<Task>,
     #[command(flatten)]
-    pub(crate) flags: Flags,
+    flags: Flags,
 }
 
-pub(crate) const EXAMPLES: &str = "\
+const EXAMPLES: &str = "\
 Examples:
   hostd --plugin kv --plugin ticket                  one node, with its data in ./data
   hostd -n 2 -a 127.0.0.1:11002 -j 127.0.0.1:11001   a second node on the same machine
@@ -65,12 +65,12 @@ pub enum Task {
 impl CommandLine {
     /// Reads the command line and the environment. Ends the process if it is wrong, or asks for help or the `version`.
     pub fn read(version: &'static str) -> Self {
-        sources::read_command_line(Self::command().version(version), Self::from_arg_matches)
+        sources::read_command_line(Self::command().version(version))
     }
 
     /// Takes the flags from the configuration file that neither the command line nor the environment has.
     pub fn with_file(self) -> Result<Self, ConfigError> {
-        let flags = self.flags.with_file(Flags::from_toml)?;
+        let flags = self.flags.with_file()?;
         Ok(Self { flags, ..self })
     }
 

@@ -29,7 +29,7 @@ const REFUSED: [(&str, &str); 6] = [
 
 /// Switches of uhaha that ask for what hostd does by default.
 #[derive(Clone, Copy, Debug, Default, Args)]
-pub struct OtherSwitches {
+pub(crate) struct OtherSwitches {
     /// Overrides --no-sync
     #[arg(long, hide = true)]
     pub sync: bool,

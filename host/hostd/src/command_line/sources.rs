@@ -2,17 +2,14 @@
 
 use std::ffi::{OsStr, OsString};
 
-use clap::ArgMatches;
+use clap::FromArgMatches;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use hostd_install::escaped;
 
 use super::other_systems;
 use crate::config::jwt;
 
-pub(crate) fn read_command_line<T>(
-    command: clap::Command,
-    options: fn(&ArgMatches) -> Result<T, clap::Error>,
-) -> T {
+pub(super) fn read_command_line<T: FromArgMatches>(command: clap::Command) -> T {
     let mut quoted = None;
     let variable = |name: &OsStr| std::env::var_os(name);
     let mut command = read_variables(command, &variable, &mut quoted);
@@ -26,7 +23,7 @@ pub(crate) fn read_command_line<T>(
         .unwrap_or_else(|advice| command.error(ErrorKind::UnknownArgument, advice).exit());
     let matches = command.try_get_matches_from_mut(arguments);
     let matches = matches.unwrap_or_else(|error| with_advice(escaped(error)).exit());
-    options(&matches).unwrap_or_else(|error| escaped(error.format(&mut command)).exit())
+    T::from_arg_matches(&matches).unwrap_or_else(|error| escaped(error.format(&mut command)).exit())
 }
 
 /// Adds a tip to the error for a repeated flag.

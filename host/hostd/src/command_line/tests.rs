@@ -1,4 +1,4 @@
-//! The released [`Options`] pass through all of today's code, so most of these tests cover both.
+//! Flags, variables and the configuration file, from their text to a [`NodeConfig`].
 
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -10,13 +10,18 @@ use super::file::{self, with_dashes};
 use super::flags::Flags;
 use super::sources::read_variables;
 use super::*;
-use crate::options::{Options, RequireOption, read_plugin};
-use crate::{Config, Formation, Pki};
+use crate::config::tls::RequireOption;
+use crate::plugins::read_plugin;
+use crate::{Formation, Pki};
 
-/// The configuration of a command line that parses.
-fn parse(arguments: &[&str]) -> Result<Config, ConfigError> {
-    let options = Options::try_parse_from(std::iter::once(&"hostd").chain(arguments));
-    options.expect("flags parse").into_config()
+/// The flags of a command line that parses.
+fn flags_of(arguments: &[&str]) -> Flags {
+    let parsed = CommandLine::try_parse_from(std::iter::once(&"hostd").chain(arguments));
+    parsed.expect("flags parse").flags
+}
+
+fn parse(arguments: &[&str]) -> Result<NodeConfig, ConfigError> {
+    flags_of(arguments).into_config()
 }
 
 #[test]
@@ -79,8 +84,8 @@ fn nothing_at_all_is_one_node_on_loopback() {
         (config.node_id, config.listen.to_string()),
         (1, "127.0.0.1:11001".into())
     );
-    assert!(matches!(config.formation, Formation::Found));
-    assert!(matches!(config.pki, Pki::Directory(path) if path == Path::new("data/pki")));
+    assert!(matches!(config.cluster.formation, Formation::Found));
+    assert!(matches!(config.tls.pki, Pki::Directory(path) if path == Path::new("data/pki")));
 }
 
 #[test]
@@ -105,7 +110,7 @@ fn an_issuer_and_an_audience_are_enough() {
         claims: vec!["email".into(), "name".into()],
         ..hostd_jwt::Settings::new("https://a.example", "shop")
     };
-    assert_eq!(config.jwt, Some(expected));
+    assert_eq!(config.access.jwt, Some(expected));
 }
 
 #[test]
@@ -160,9 +165,9 @@ fn a_wrong_setting_for_tokens_names_its_flag_and_the_next_step() {
 
 #[test]
 fn an_empty_value_in_the_file_is_refused_or_means_none() {
-    for argument in Options::command().get_arguments() {
+    for argument in CommandLine::command().get_arguments() {
         let key = argument.get_long().unwrap();
-        let Ok(file) = toml::from_str::<Options>(&format!("{key} = \"\"")) else {
+        let Ok(file) = Flags::from_toml(&format!("{key} = \"\"")) else {
             continue;
         };
         match file.into_config() {
@@ -196,7 +201,7 @@ fn files_that_are_too_large_are_refused() {
         assert!(refused.starts_with(arguments[0]), "{refused}");
         assert!(refused.contains(limit), "{refused}");
     }
-    let options = Options::try_parse_from(["hostd", "--config", large]).unwrap();
+    let options = flags_of(&["--config", large]);
     let refused = options.with_file().unwrap_err().to_string();
     assert!(refused.contains("more than 16 MiB"), "{refused}");
     let refused = read_plugin(Path::new(large)).unwrap_err().to_string();
@@ -236,15 +241,14 @@ fn an_error_in_the_file_shows_no_secret() {
 
 #[test]
 fn flags_win_over_the_file() {
-    let file: Options = toml::from_str("node-id = 7\ndata = \"/srv\"\njoin = [\"a:1\"]").unwrap();
-    let flags = Options::try_parse_from(["hostd", "-n", "3"]).unwrap();
-    let config = Options::from(Flags::from(flags).or(Flags::from(file), &|_| None))
+    let file = Flags::from_toml("node-id = 7\ndata = \"/srv\"\njoin = [\"a:1\"]").unwrap();
+    let config = flags_of(&["-n", "3"]).or(file, &|_| None)
         .into_config()
         .unwrap();
     assert_eq!((config.node_id, config.data), (3, PathBuf::from("/srv")));
-    assert!(matches!(config.formation, Formation::Join(members) if members == ["a:1"]));
+    assert!(matches!(config.cluster.formation, Formation::Join(members) if members == ["a:1"]));
     assert!(
-        toml::from_str::<Options>("nodeid = 7").is_err(),
+        Flags::from_toml("nodeid = 7").is_err(),
         "misspelt names are refused"
     );
 }
@@ -252,12 +256,11 @@ fn flags_win_over_the_file() {
 #[test]
 fn origins_come_from_flags_or_the_file_and_are_checked() {
     let origins = |flags: &[&str]| {
-        let file = toml::from_str::<Options>("cors = [\"https://File.example/\"]").unwrap();
-        let flags = Options::try_parse_from([&["hostd"], flags].concat()).unwrap();
-        let config = Options::from(Flags::from(flags).or(Flags::from(file), &|_| None))
+        let file = Flags::from_toml("cors = [\"https://File.example/\"]").unwrap();
+        let config = flags_of(flags).or(file, &|_| None)
             .into_config()
             .map_err(|error| error.to_string())?;
-        Ok::<Vec<_>, String>(config.cors.iter().map(ToString::to_string).collect())
+        Ok::<Vec<_>, String>(config.web.cors.iter().map(ToString::to_string).collect())
     };
     assert_eq!(origins(&[]).unwrap(), ["https://file.example"]);
     let two = origins(&["--cors", "http://a:1", "--cors", "http://b"]);
@@ -274,10 +277,10 @@ fn white_space_around_variables_is_ignored() {
             let found = variables.iter().find(|(known, _)| name == *known);
             found.map(|(_, value)| OsString::from(value))
         };
-        let mut command = read_variables(Options::command(), &variable, &mut None);
+        let mut command = read_variables(CommandLine::command(), &variable, &mut None);
         let arguments = std::iter::once(&"hostd").chain(flags);
         let matches = command.try_get_matches_from_mut(arguments);
-        matches.and_then(|matches| Options::from_arg_matches(&matches))
+        matches.and_then(|matches| Flags::from_arg_matches(&matches))
     };
     let untidy = [
         ("HOSTD_DATA", "data "),
@@ -291,20 +294,20 @@ fn white_space_around_variables_is_ignored() {
         ("HOSTD_TOKEN", " \n"),
     ];
     let options = read(&untidy, &["--key", "node-key.pem"]).unwrap();
-    assert_eq!(options.data, Some("data".into()));
-    assert_eq!(options.node_id, Some(2));
-    assert_eq!(options.log_level, Some(LogLevel::Debug));
-    assert_eq!(options.log_format, Some(LogFormat::Json));
-    assert_eq!(options.require, Some(RequireOption::Tls));
-    assert_eq!(options.auth.as_deref(), Some("@/run/password"));
-    assert_eq!(options.plugin, ["kv", "my votes.wasm"].map(PathBuf::from));
-    assert_eq!(options.cert, Some("node.pem".into()));
-    assert_eq!(options.token, None);
+    assert_eq!(options.node.data, Some("data".into()));
+    assert_eq!(options.node.node_id, Some(2));
+    assert_eq!(options.log.log_level, Some(LogLevel::Debug));
+    assert_eq!(options.log.log_format, Some(LogFormat::Json));
+    assert_eq!(options.tls.require, Some(RequireOption::Tls));
+    assert_eq!(options.access.auth.as_deref(), Some("@/run/password"));
+    assert_eq!(options.plugins.plugin, ["kv", "my votes.wasm"].map(PathBuf::from));
+    assert_eq!(options.tls.cert, Some("node.pem".into()));
+    assert_eq!(options.cluster.token, None);
 
     let flags = ["--data", "other", "--plugin", "ticket"];
     let options = read(&untidy, &flags).unwrap();
-    assert_eq!(options.data, Some("other".into()), "flags come first");
-    assert_eq!(options.plugin, [PathBuf::from("ticket")]);
+    assert_eq!(options.node.data, Some("other".into()), "flags come first");
+    assert_eq!(options.plugins.plugin, [PathBuf::from("ticket")]);
     let refused = read(&[("HOSTD_NODE_ID", "two ")], &[]).unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::ValueValidation);
 }
@@ -313,18 +316,19 @@ fn white_space_around_variables_is_ignored() {
 fn a_file_is_read_as_people_write_it() {
     let text =
         "node_id = 2 # a_b = c\njoin = \"a_b:1\"\nlisten = \"10.0.0.1\"\nwatch_history = 1000000\n";
-    let file: Options = toml::from_str(&with_dashes(text)).unwrap();
+    let file = Flags::from_toml(&with_dashes(text)).unwrap();
     let config = file.into_config().unwrap();
-    assert_eq!((config.node_id, config.watch_bytes), (2, 1_000_000));
+    assert_eq!((config.node_id, config.memory.watch_bytes), (2, 1_000_000));
     assert_eq!(config.listen.to_string(), "10.0.0.1:11001");
-    assert!(matches!(config.formation, Formation::Join(members) if members == ["a_b:1"]));
+    assert!(matches!(config.cluster.formation, Formation::Join(members) if members == ["a_b:1"]));
     let text = "log-format = \"Text\"\nlog-level = \"WARN\"\nrequire = \"TLS\"";
-    let file: Options = toml::from_str(text).unwrap();
-    assert_eq!(file.log_format, Some(LogFormat::Text));
-    assert_eq!(file.log_level, Some(LogLevel::Warn));
-    assert_eq!(file.require, Some(RequireOption::Tls));
-    let refused = toml::from_str::<Options>("log-format = \"xml\"").unwrap_err();
-    assert_eq!(refused.message(), "\"xml\" is none of these: text, json");
+    let file = Flags::from_toml(text).unwrap();
+    assert_eq!(file.log.log_format, Some(LogFormat::Text));
+    assert_eq!(file.log.log_level, Some(LogLevel::Warn));
+    assert_eq!(file.tls.require, Some(RequireOption::Tls));
+    let refused = Flags::from_toml("log-format = \"xml\"").unwrap_err();
+    let expected = "\"xml\" is none of these: text, json";
+    assert!(refused.trim_end().ends_with(expected), "{refused}");
 }
 
 #[test]
@@ -333,10 +337,10 @@ fn a_port_alone_is_on_loopback() {
     assert_eq!(config.listen.to_string(), "127.0.0.1:7002");
     let members = ["127.0.0.1:7001", "db1:11001", "127.0.0.1:7003"];
     assert_eq!(
-        config.formation,
+        config.cluster.formation,
         Formation::Join(members.map(String::from).into())
     );
-    let file: Options = toml::from_str("listen = \":7002\"").unwrap();
+    let file = Flags::from_toml("listen = \":7002\"").unwrap();
     assert_eq!(file.into_config().unwrap().listen, config.listen);
     let ipv6 = parse(&["-a", "::1"]).unwrap();
     assert_eq!(ipv6.listen.to_string(), "[::1]:11001");

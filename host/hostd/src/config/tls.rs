@@ -69,7 +69,7 @@ impl PkiFiles {
 
 /// What HTTP and Redis clients must use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum RequireOption {
+pub(crate) enum RequireOption {
     /// TLS.
     Tls,
     /// TLS, with a client certificate of the cluster's authority.

@@ -203,7 +203,7 @@ async fn develop(options: DevOptions, mut stop: BoxFuture<'static, ()>) -> Resul
     let credentials = environment::credentials(&config)?;
     let directory = DataDir::open(&config.data, config.node_id)?;
     refuse_interrupted(&directory)?;
-    let mut listeners = Listeners::bind(config.listen, &credentials, config.tls.require).await?;
+    let mut listeners = Listeners::bind(config.listen, &credentials, config.tls.require)?;
     let site = config.web.open_site_port(&mut listeners)?;
     if let Some(copy) = &copy {
         // A terminal that is closed must not leave real data behind.

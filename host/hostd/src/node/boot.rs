@@ -53,7 +53,7 @@ pub(super) async fn start(mut config: NodeConfig, mut extras: Extras) -> Result<
         crate::issuers::reused_names(config.node_id, data.path(), &providers);
     let mut listeners = match port.or_else(|| progress.open_port(&config)) {
         Some(port) => port.into_listeners(&credentials)?,
-        None => Listeners::bind(config.listen, &credentials, config.tls.require).await?,
+        None => Listeners::bind(config.listen, &credentials, config.tls.require)?,
     };
     let site_address = config.web.open_site_port(&mut listeners)?;
     if let Some(address) = site_address {

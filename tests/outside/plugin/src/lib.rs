@@ -1,5 +1,4 @@
-//! Notes on a board. This plugin uses only what the SDK of hostd's first version (`af22b3f`) had, so it must compile
-//! unchanged with every later one.
+//! Notes on a board. This plugin uses only what the manual shows, so it must compile unchanged with later SDKs.
 
 use hostd_sdk::prelude::*;
 
