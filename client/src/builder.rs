@@ -94,8 +94,8 @@ impl Builder {
 
     /// Connects to the first server that answers.
     ///
-    /// Fails with `unauthenticated` if a server answers and one side refuses the other's certificate, and with `unreachable` if
-    /// none answers within the timeout.
+    /// Fails with `unauthenticated` if a server answers and one side refuses the other's certificate, with `unsupported` if it
+    /// runs a hostd before 0.7, and with `unreachable` if none answers within the timeout.
     // Boxed and not inlined, so that it is compiled here and not again in every program.
     #[inline(never)]
     pub fn connect(self) -> BoxFuture<'static, Result<Client, CallError>> {
@@ -117,15 +117,12 @@ impl Builder {
                     hostd_protocol::DEFAULT_ADDRESS
                 )));
             }
-            let mut tls = credentials.client_config().map_err(|error| {
+            let tls = credentials.client_config().map_err(|error| {
                 CallError::from(Failure::new(
                     FailureCode::Unauthenticated,
                     error.to_string(),
                 ))
             })?;
-            // A program that speaks the protocol itself uses that configuration too, and may not know this version.
-            tls.alpn_protocols
-                .insert(0, hostd_protocol::ALPN_CLIENT_3.into());
             let dialer = Dialer::new(
                 hostd_quic::client_config(tls, Profile::Client),
                 self.connect_timeout,

@@ -1,4 +1,4 @@
-//! Replacing whole tables and taking imports back, for admins, from cluster version 14 on.
+//! Replacing whole tables and taking imports back, for admins.
 
 use std::time::Duration;
 

@@ -2,20 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::migration::MigrationRequest;
-use hostd_protocol::operation::{EXACT_RULES, Feature};
 use hostd_protocol::{
     ARGUMENTS_MAX, Access, Call, CallError, ClockComparison, ClusterStatus, Consistency, Limits,
     LogPage, Member, MemberChange, NodeStatus, Once, PluginChange, PluginDescription, PluginInfo,
     Policy, PolicyChange, Reply, Request, Response, TokenChange, TokenInfo, TokenRequest,
     UPLOAD_CHUNK_BYTES, Verified,
 };
-use hostd_quic::Ended;
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -28,9 +25,6 @@ use crate::request::{FirstAttempt, Outcome, Plan, resume, send};
 use crate::session::{Sessions, SpareSessions, Ticket};
 use crate::subscriptions::Subscriptions;
 use crate::watch_connections::WatchConnections;
-
-/// The pause before a node that is joining its cluster is asked again.
-const JOINING_PAUSE: Duration = Duration::from_millis(200);
 
 /// The most bytes that the arguments of a call may have together. A cluster's own limit, `arguments_bytes_max`, is 16 MiB
 /// unless it was changed, and never higher than this.
@@ -62,8 +56,6 @@ pub(crate) struct Inner {
     /// Sessions for blocking calls, one for each call. In the shared one, such a call would hold up all later writes.
     spare_sessions: Mutex<Vec<Sessions>>,
     catalogue: Catalogue,
-    /// The highest cluster version that a node has reported.
-    cluster_version: AtomicU32,
     /// How long a call may take unless its options say otherwise.
     pub(crate) timeout: Duration,
     one_shot: bool,
@@ -107,7 +99,6 @@ impl Client {
                 sessions: Sessions::default(),
                 spare_sessions: Mutex::default(),
                 catalogue: Catalogue::default(),
-                cluster_version: AtomicU32::new(0),
                 timeout,
                 one_shot,
                 watch_connections: WatchConnections::default(),
@@ -125,8 +116,8 @@ impl Client {
                     Ok(_) => return Ok(()),
                     Err(NoRoute::Unreachable(failed)) => {
                         for (address, why) in failed {
-                            if let Ended::Credentials(why) = why {
-                                return Err(failure::credentials(&address, &why));
+                            if let Some(refusal) = failure::refusal(&address, &why) {
+                                return Err(refusal);
                             }
                         }
                     }
@@ -195,11 +186,9 @@ impl Client {
 
     /// As [`Client::status`], with the clocks that are wrong and all that needs an operator.
     pub async fn cluster_status(&self) -> Result<ClusterStatus, CallError> {
-        match self.ask(Request::ClusterStatus).await {
-            Ok(Response::ClusterStatus(status)) => Ok(*status.0),
-            Ok(_) => Err(failure::unexpected()),
-            Err(error) if error.code() == "unsupported" => self.status_of_older_node().await,
-            Err(error) => Err(error),
+        match self.ask(Request::ClusterStatus).await? {
+            Response::ClusterStatus(status) => Ok(*status.0),
+            _ => Err(failure::unexpected()),
         }
     }
 
@@ -211,8 +200,7 @@ impl Client {
         }
     }
 
-    /// How far the members' clocks differ. Only nodes with cluster version 9 or later can answer; [`Client::status`] shows the
-    /// version.
+    /// How far the members' clocks differ.
     pub async fn clocks(&self) -> Result<ClockComparison, CallError> {
         match self.ask(Request::Clocks).await? {
             Response::Clocks(compared) => Ok(compared),
@@ -307,7 +295,7 @@ impl Client {
     }
 
     /// The clients whose certificates were revoked, by name, each with the last second (since the Unix epoch) whose certificates
-    /// are refused. Only nodes with cluster version 10 or later can answer; [`Client::status`] shows the version.
+    /// are refused.
     pub async fn revoked(&self) -> Result<BTreeMap<String, u64>, CallError> {
         match self.ask(Request::Revoked).await? {
             Response::Revoked(revoked) => Ok(revoked),
@@ -317,14 +305,6 @@ impl Client {
 
     /// Changes the access rules or the users. Returns the rules that were added or removed.
     pub async fn change_policy(&self, change: PolicyChange) -> Result<Vec<String>, CallError> {
-        // An older node would close the connection. Other errors do not count: a node that waits for the cluster's first
-        // rules does not tell its version.
-        if change.has_exact_rules()
-            && let Err(error) = self.require(EXACT_RULES).await
-            && error.code() == "unsupported"
-        {
-            return Err(error);
-        }
         let request = Request::ChangePolicy {
             change,
             timeout_ms: 0,
@@ -407,12 +387,11 @@ impl Client {
 
     pub(crate) async fn ask_within(
         &self,
-        mut request: Request,
+        request: Request,
         timeout: Duration,
     ) -> Result<Response, CallError> {
-        let plan = self.plan(&request).await?;
-        let deadline = Instant::now() + timeout.min(FOREVER);
-        self.send(&mut request, plan, deadline).await.answer
+        self.ask_until(request, Instant::now() + timeout.min(FOREVER))
+            .await
     }
 
     /// Repeats a request as long as the answer is that a plugin is still being compiled.
@@ -423,7 +402,7 @@ impl Client {
     ) -> Result<Response, CallError> {
         let plan = Plan {
             compiles: true,
-            ..self.plan(&request).await?
+            ..Plan::of(request.operation().retry)
         };
         loop {
             let deadline = Instant::now() + self.inner.timeout;
@@ -434,51 +413,6 @@ impl Client {
         }
     }
 
-    /// How a request is sent. Fails if a node may not know it.
-    async fn plan(&self, request: &Request) -> Result<Plan, CallError> {
-        let operation = request.operation();
-        if let Some(feature) = operation.client_needs {
-            self.require(feature).await?;
-        }
-        Ok(Plan::of(operation.retry))
-    }
-
-    /// Fails unless the cluster has a feature. A cluster version never falls, so a node is asked only until it is high enough.
-    pub(crate) async fn require(&self, feature: Feature) -> Result<(), CallError> {
-        let known = &self.inner.cluster_version;
-        if known.load(Ordering::Relaxed) >= feature.version {
-            return Ok(());
-        }
-        let deadline = Instant::now() + self.inner.timeout;
-        loop {
-            let status = self.ask_until(Request::Status { all: false }, deadline);
-            let Response::Status(nodes) = status.await? else {
-                return Err(failure::unexpected());
-            };
-            let engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-            let version = engines.map(|engine| engine.rules).max();
-            known.fetch_max(version.unwrap_or(0), Ordering::Relaxed);
-            if version >= Some(feature.version) {
-                return Ok(());
-            }
-            if version.is_some() {
-                return Err(feature.unsupported().into());
-            }
-            // A node that has just joined knows no version before it has the state.
-            if Instant::now() + JOINING_PAUSE >= deadline {
-                let message =
-                    "this node has not got the cluster's data yet; try again, or ask another node";
-                return Err(hostd_protocol::Failure::new(
-                    hostd_protocol::FailureCode::NoLeader,
-                    message,
-                )
-                .into());
-            }
-            sleep(JOINING_PAUSE).await;
-        }
-    }
-
-    /// Sends a request that needs no check of the cluster version.
     async fn ask_until(
         &self,
         mut request: Request,

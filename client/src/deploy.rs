@@ -1,4 +1,4 @@
-//! Deploys of applications, as `hostctl deploy` makes them. They are for admins, and need cluster version 15.
+//! Deploys of applications, as `hostctl deploy` makes them. They are for admins.
 //!
 //! Ask for a plan, upload the components of its versions, and apply it. The methods are hidden, because their types may still change.
 
@@ -30,7 +30,7 @@ impl Client {
         migration_of(self.ask_deploy(application, Some(confirmation)).await?)
     }
 
-    /// What taking back the last deploy of an application would change. It logs nothing, and needs cluster version 16.
+    /// What taking back the last deploy of an application would change. It logs nothing.
     pub async fn plan_rollback(&self, subject: Subject) -> Result<RollbackPlan, CallError> {
         match self.ask_rollback(subject, None).await? {
             Response::RollbackPlan(plan) => Ok(*plan),

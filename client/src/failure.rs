@@ -28,15 +28,24 @@ pub(crate) fn not_sent() -> CallError {
     Failure::new(FailureCode::Unreachable, message).into()
 }
 
-/// A server was reached, and one side refuses the other's certificate.
-pub(crate) fn credentials(address: &str, why: &str) -> CallError {
-    Failure::new(
-        FailureCode::Unauthenticated,
-        format!(
-            "{address}: {why}; use a certificate that the cluster's authority has issued (--pki, or --ca, --cert and --key)"
+/// The error if a server was reached, and dialling it again is useless.
+pub(crate) fn refusal(address: &str, ended: &Ended) -> Option<CallError> {
+    let (code, message) = match ended {
+        Ended::Credentials(why) => (
+            FailureCode::Unauthenticated,
+            format!(
+                "{address}: {why}; use a certificate that the cluster's authority has issued (--pki, or --ca, --cert and --key)"
+            ),
         ),
-    )
-    .into()
+        Ended::Protocol(_) => (
+            FailureCode::Unsupported,
+            format!(
+                "{address} runs a hostd before 0.7, or is another server: upgrade the cluster, or use the client of its release"
+            ),
+        ),
+        Ended::Closed(..) | Ended::Lost(_) => return None,
+    };
+    Some(Failure::new(code, message).into())
 }
 
 /// The request was sent, and no answer came before the deadline.

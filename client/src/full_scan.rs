@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hostd_protocol::operation::PROGRESS;
 use hostd_protocol::{CallError, FullScan, Request, Response, Verified};
 use hostd_quic::Ended;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -15,25 +14,17 @@ use crate::failure;
 use crate::link::Pending;
 use crate::node::Node;
 
-/// The deadline below cluster version 13, where nodes report no progress. They allow no longer one.
-pub(crate) const DEADLINE_WITHOUT_PROGRESS: Duration = Duration::from_mins(10);
-
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Client {
     /// Compares the states of all members at a new checkpoint, however long that takes. A member that makes no progress for
     /// `stall` counts as silent. `progress` gets the number of rows that all members together have read.
-    ///
-    /// Below cluster version 13 there is no progress, and a deadline of ten minutes.
     pub async fn verify_with_progress(
         &self,
         stall: Duration,
         mut progress: impl FnMut(u64),
     ) -> Result<Verified, CallError> {
-        if !self.reports_progress().await? {
-            return self.verify(DEADLINE_WITHOUT_PROGRESS).await;
-        }
         let request = Request::VerifyUnlessStalled {
             stall_ms: millis(stall),
         };
@@ -53,15 +44,6 @@ impl Client {
         }
     }
 
-    pub(crate) async fn reports_progress(&self) -> Result<bool, CallError> {
-        match self.require(PROGRESS).await {
-            Ok(()) => Ok(true),
-            // The older request is then refused under its own name, and with the right that it needs.
-            Err(error) if matches!(error.code(), "unsupported" | "permission_denied") => Ok(false),
-            Err(error) => Err(error),
-        }
-    }
-
     /// The first node that answers. It is `last` only if there is no other.
     pub(crate) async fn any_route(&self, last: Option<&Arc<Node>>) -> Result<Route, CallError> {
         let (cluster, within) = (&self.inner.cluster, self.inner.timeout);
@@ -71,8 +53,8 @@ impl Client {
                 Ok(Ok(route)) => return Ok(route),
                 Ok(Err(NoRoute::Unreachable(failed))) => {
                     for (address, why) in failed {
-                        if let Ended::Credentials(why) = why {
-                            return Err(failure::credentials(&address, &why));
+                        if let Some(refusal) = failure::refusal(&address, &why) {
+                            return Err(refusal);
                         }
                     }
                 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use hostd_protocol::invariants::AuditStep;
 pub use hostd_protocol::invariants::{Checked, Failure, Verdict};
-use hostd_protocol::operation::AUDITS;
 use hostd_protocol::{CallError, FailureCode, Request, Response};
 use hostd_schema::Schema;
 
@@ -30,7 +29,7 @@ pub struct AuditReport {
 
 impl Client {
     /// Checks all invariants of a plugin, or one, in a state with every write that was acknowledged before. Needs the rule
-    /// `admin`, and cluster version 14.
+    /// `admin`.
     ///
     /// It takes as long as it needs, and ends when the future is dropped. `progress` gets unfinished reports, in which an
     /// invariant without failures may still be broken.
@@ -40,7 +39,6 @@ impl Client {
         invariant: Option<&str>,
         mut progress: impl FnMut(&AuditReport),
     ) -> Result<AuditReport, CallError> {
-        self.require(AUDITS).await?;
         let opened = self.read_snapshot(Open {
             at: None,
             secrets: false,

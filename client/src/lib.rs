@@ -56,7 +56,6 @@ pub mod bulk;
 mod catalogue;
 mod client;
 mod cluster;
-mod compat;
 mod deploy;
 mod failure;
 pub mod feed;
@@ -96,19 +95,17 @@ pub use builder::Builder;
 pub use client::{ARGUMENTS_BYTES_MAX, CallOptions, Client};
 pub use follow::{Follower, Origin, Records};
 pub use hostd_pki::Credentials;
-pub use hostd_protocol::compat::Trial;
 pub use hostd_protocol::dry_run::{
     BreachGroup, Breaches, CallGroup, DryRunReport, Omission, TriedInvariant,
 };
-pub use hostd_protocol::migration::{MigrationDryRun, MigrationReport, UpgradeOptions};
+pub use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
 pub use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxPage, OutboxQuery, Pause, Rate, RequestId,
     RequestInfo, RequestState,
 };
 pub use hostd_protocol::settings::{SettingInfo, SettingValue};
 pub use hostd_protocol::timers::{
-    Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TimerPage,
-    TimerQuery, TimerStatus,
+    Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, TimerPage, TimerQuery, TimerStatus,
 };
 pub use hostd_protocol::zones::ZoneData;
 pub use hostd_protocol::{
@@ -121,7 +118,7 @@ pub use hostd_protocol::{
     Change, ChangeEvent, Changed, PresentKey, Start, Subject, Watch, WatchItem,
 };
 pub use hostd_protocol::{ClusterStatus, MemberStatus, Warning, WarningKind};
-pub use hostd_protocol::{FailedTimer, FailedTimerPage, TimerAction, TimerChange};
+pub use hostd_protocol::{FailedTimer, TimerAction, TimerChange};
 pub use hostd_schema::{Finding, Report, Schema, Severity};
 pub use live::Live;
 pub use outbox::Requests;

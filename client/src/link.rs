@@ -1,7 +1,6 @@
 //! One connection to one node, with a stream that carries the requests of all callers. It must not know what a request
 //! means, nor whether it may be sent again.
 
-use std::future::ready;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use hostd_protocol::codec::{FRAME_BYTES_MAX, decode};
-use hostd_protocol::{ALPN_CLIENT_3, CallError, Failure, FailureCode, Request, Response};
+use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use hostd_quic::{Close, Ended, FrameStream, Mux, MuxConfig};
 use quinn::Connection;
 use tokio::time::{Instant, timeout_at};
@@ -90,16 +89,8 @@ impl Link {
 
     /// Sends a request.
     pub(crate) fn send(&self, request: &Request) -> Result<Pending, Ended> {
-        match request {
-            Request::Block { .. } => {}
-            // An older node would close the connection.
-            Request::ClusterStatus
-                if hostd_quic::protocol(&self.connection).as_deref() != Some(ALPN_CLIENT_3) =>
-            {
-                let older = Failure::new(FailureCode::Unsupported, "this node runs an older hostd");
-                return Ok(Pending::Blocked(Box::pin(ready(Ok(Err(older.into()))))));
-            }
-            _ => return self.requests.send(|id| (id, request)).map(Pending::Shared),
+        if !matches!(request, Request::Block { .. }) {
+            return self.requests.send(|id| (id, request)).map(Pending::Shared);
         }
         let (connection, request) = (self.connection.clone(), request.clone());
         Ok(Pending::Blocked(Box::pin(async move {

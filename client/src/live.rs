@@ -83,7 +83,7 @@ impl Live {
     ///
     /// # Errors
     /// An error ends the query, and is returned again: such as `read_only` for a command that writes, `permission_denied`,
-    /// or `unsupported` if the nodes run an older hostd.
+    /// or `unsupported` if the nodes run a hostd before 0.7.
     pub async fn next(&mut self) -> Result<Outcome, CallError> {
         if self.revision.is_none() {
             let deadline = self.begun + self.timeout;

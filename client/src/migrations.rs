@@ -1,5 +1,4 @@
-//! Migrations of plugins: their reports, and their cancellation. In a cluster before version 13, every method here fails
-//! with [`FailureCode::Unsupported`](hostd_protocol::FailureCode::Unsupported).
+//! Migrations of plugins: their reports, and their cancellation.
 
 use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{
@@ -34,7 +33,7 @@ impl Client {
         }
     }
 
-    /// The named steps that have run on a plugin's data, the oldest first. It needs cluster version 16.
+    /// The named steps that have run on a plugin's data, the oldest first.
     pub async fn migration_steps(&self, plugin: &str) -> Result<Vec<RanStep>, CallError> {
         let plugin = plugin.to_owned();
         match self
@@ -46,8 +45,7 @@ impl Client {
         }
     }
 
-    /// Whether a plugin's migration has converted all rows, and waits for the check of the new version's invariants. It
-    /// needs cluster version 14.
+    /// Whether a plugin's migration has converted all rows, and waits for the check of the new version's invariants.
     pub async fn migration_awaits_verdict(&self, plugin: &str) -> Result<bool, CallError> {
         let plugin = plugin.to_owned();
         let request = migration_request(MigrationRequest::AwaitsVerdict { plugin });
@@ -58,7 +56,7 @@ impl Client {
     }
 
     /// Tries a new version of a plugin on one node, without any effect: migrates the state, checks the invariants, and
-    /// repeats the `last` logged calls. Waits for the compilation as [`Client::activate`] does. It needs cluster version 14.
+    /// repeats the `last` logged calls. Waits for the compilation as [`Client::activate`] does.
     pub async fn dry_run_report(
         &self,
         component: Vec<u8>,
@@ -74,7 +72,6 @@ impl Client {
         });
         match self.ask_compiling(request, |_| {}).await? {
             Response::DryRunReport(report) => Ok(*report.0),
-            Response::Trial(older) => Ok((*older).into()),
             _ => Err(failure::unexpected()),
         }
     }

@@ -1,14 +1,12 @@
-//! Endpoints, and the HTTP requests that plugins have made to them. A cluster before version 12 has no outbox: the methods
-//! here then fail with [`FailureCode::Unsupported`].
+//! Endpoints, and the HTTP requests that plugins have made to them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hostd_protocol::operation::OUTBOX;
 use hostd_protocol::outbox::{
     Endpoint, EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery, REQUESTS_MAX,
     RequestId, Selection,
 };
-use hostd_protocol::{CallError, FailureCode, Request, Response};
+use hostd_protocol::{CallError, Request, Response};
 
 use crate::client::Client;
 use crate::failure;
@@ -33,15 +31,11 @@ impl Client {
         }
     }
 
-    /// The options of the endpoints that have any, by name. A cluster before version 13 has none.
+    /// The options of the endpoints that have any, by name.
     pub async fn endpoint_options(&self) -> Result<BTreeMap<String, EndpointOptions>, CallError> {
-        match self.ask(Request::EndpointOptions).await {
-            Ok(Response::EndpointOptions(options)) => Ok(options),
-            Ok(_) => Err(failure::unexpected()),
-            Err(CallError::Failed(failure)) if failure.code == FailureCode::Unsupported => {
-                Ok(BTreeMap::new())
-            }
-            Err(error) => Err(error),
+        match self.ask(Request::EndpointOptions).await? {
+            Response::EndpointOptions(options) => Ok(options),
+            _ => Err(failure::unexpected()),
         }
     }
 
@@ -53,8 +47,7 @@ impl Client {
             .map(drop)
     }
 
-    /// Adds an endpoint, or replaces all of its settings and options. It needs cluster version 13, and
-    /// [`EndpointOptions::RATE`] needs 14.
+    /// Adds an endpoint, or replaces all of its settings and options.
     pub async fn set_endpoint_with(
         &self,
         endpoint: Endpoint,
@@ -124,7 +117,6 @@ impl Client {
         which: &Requests,
         mut progress: impl FnMut(u64),
     ) -> Result<u64, CallError> {
-        self.require(OUTBOX).await?;
         // Pending ones come first: a failed request that is retried becomes pending, and would be met again.
         let lists: &[bool] = match which {
             Requests::Failed => &[true],

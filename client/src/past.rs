@@ -14,7 +14,7 @@ use crate::failure;
 const REPLAY_TIMEOUT: Duration = Duration::from_mins(5);
 
 impl Client {
-    /// What each member says of its continuous backup, sorted by node. Needs cluster version 13.
+    /// What each member says of its continuous backup, sorted by node.
     pub async fn backup_status(&self) -> Result<Vec<(NodeId, MemberBackup)>, CallError> {
         match self.ask(Request::Backups).await? {
             Response::Backups(members) => Ok(members),
@@ -22,7 +22,7 @@ impl Client {
         }
     }
 
-    /// How far deleted data are erased, or `None` if erasure is off. Needs cluster version 15.
+    /// How far deleted data are erased, or `None` if erasure is off.
     pub async fn erasure_status(&self) -> Result<Option<Erasure>, CallError> {
         match self.ask(Request::Erasure).await? {
             Response::Erasure(erasure) => Ok(erasure),
@@ -31,7 +31,7 @@ impl Client {
     }
 
     /// Asks one node about the past that its log reaches, and waits at least five minutes for the answer unless the
-    /// question [is cheap](Question::is_cheap). Needs the rule `admin`, and cluster version 13.
+    /// question [is cheap](Question::is_cheap). Needs the rule `admin`.
     pub async fn past(&self, question: Question) -> Result<Answer, CallError> {
         let timeout = if question.is_cheap() {
             self.inner.timeout

@@ -1,4 +1,4 @@
-//! The output and the failures of plugins. It needs an admin, and cluster version 13.
+//! The output and the failures of plugins. It needs an admin.
 
 pub use hostd_protocol::plugin_logs::{Level, Line, Logs, LogsQuery, Place};
 use hostd_protocol::{CallError, Request, Response};

@@ -1,4 +1,4 @@
-//! What the commands of plugins have used. It needs an admin, and cluster version 13.
+//! What the commands of plugins have used. It needs an admin.
 
 pub use hostd_protocol::profile::{NodeProfile, PluginProfile, Profiles, Usage};
 use hostd_protocol::{CallError, Request, Response};

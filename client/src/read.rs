@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hostd_protocol::backup::Point;
-use hostd_protocol::operation::TABLES;
 pub use hostd_protocol::rows::read::*;
 use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use tokio::task::JoinHandle;
@@ -30,12 +29,11 @@ pub struct ReadSnapshot {
 
 impl Client {
     /// Opens a read snapshot. If the node no longer has the moment, the inner error is its oldest one. Needs the rule
-    /// `admin`, and cluster version 13.
+    /// `admin`.
     pub async fn read_snapshot(
         &self,
         open: Open,
     ) -> Result<Result<(ReadSnapshot, Contents), Point>, CallError> {
-        self.require(TABLES).await?;
         let timeout = self.inner.timeout;
         let within = open.at.map_or(timeout, |_| timeout.max(REPLAY_TIMEOUT));
         let (begun, mut passed_over) = (Instant::now(), None);

@@ -17,7 +17,7 @@ use futures_util::future::BoxFuture;
 use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::operation::Retry;
 use hostd_protocol::{CallError, Failure, FailureCode, Once, Reply, Request, Response};
-use hostd_quic::{Ended, transfer_time};
+use hostd_quic::transfer_time;
 use tokio::time::{Instant, sleep_until};
 
 use crate::cluster::{Cluster, NoRoute, Route};
@@ -304,10 +304,7 @@ impl Attempts<'_> {
                 // If one of the nodes may still be running, it may accept the certificate.
                 let refused: Option<Vec<_>> = failed
                     .iter()
-                    .map(|(address, why)| match why {
-                        Ended::Credentials(why) => Some(failure::credentials(address, why)),
-                        _ => None,
-                    })
+                    .map(|(address, why)| failure::refusal(address, why))
                     .collect();
                 match refused.and_then(|refused| refused.into_iter().next()) {
                     Some(refused) if self.pending.is_empty() => Err(refused),
@@ -329,10 +326,12 @@ impl Attempts<'_> {
         match answer {
             Ok(Ok(response)) => Some(Ok(response)),
             Ok(Err(error)) => self.judge_error(node, error),
-            Err(Ended::Credentials(why)) if !self.is_open() => {
-                Some(Err(failure::credentials(node.address(), &why)))
-            }
             Err(ended) => {
+                if let Some(refusal) = failure::refusal(node.address(), &ended)
+                    && !self.is_open()
+                {
+                    return Some(Err(refusal));
+                }
                 self.cluster.unsettle(node);
                 self.uncertain = true;
                 if !self.plan.repeatable {
@@ -363,8 +362,7 @@ impl Attempts<'_> {
             return Some(Err(error));
         }
         let never_began = never_began(*code);
-        // Nodes up to 0.3.0 also answer `no_quorum` to a change of the membership that they have begun.
-        let may_repeat = self.plan.repeatable || (never_began && *code != FailureCode::NoQuorum);
+        let may_repeat = self.plan.repeatable || never_began;
         if !error.is_retryable() || !may_repeat {
             if !self.is_open() {
                 return Some(Err(error));

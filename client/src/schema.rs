@@ -1,7 +1,4 @@
 //! Schemas of plugins, the rows of their tables, and checks of upgrades.
-//!
-//! Only nodes with cluster version 12 or later can answer; [`Client::status`] shows the version. An older node closes the
-//! connection.
 
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::{
@@ -13,7 +10,7 @@ use crate::client::check_component_size;
 use crate::{Client, failure};
 
 impl Client {
-    /// The schema of a running plugin. Needs nodes with cluster version 12 or later.
+    /// The schema of a running plugin.
     pub async fn schema(
         &self,
         plugin: &str,
@@ -22,15 +19,15 @@ impl Client {
         Ok(self.schema_with_correction(plugin, consistency).await?.0)
     }
 
-    /// As [`Client::schema`], with the nanoseconds to add to a `time` in a reply to get its date. They are `None` from a
-    /// node older than 0.4.0.
+    /// As [`Client::schema`], with the nanoseconds to add to a `time` in a reply to get its date.
     pub async fn schema_with_correction(
         &self,
         plugin: &str,
         consistency: Consistency,
-    ) -> Result<(Schema, Option<i64>), CallError> {
+    ) -> Result<(Schema, i64), CallError> {
         let answer = self.schema_answer(plugin, consistency).await?;
         let correction = answer["time_correction_ns"].as_i64();
+        let correction = correction.ok_or_else(failure::unexpected)?;
         let schema = serde_json::from_value(answer).map_err(|_| failure::unexpected())?;
         Ok((schema, correction))
     }
@@ -39,7 +36,6 @@ impl Client {
     /// memory.
     pub async fn keeps_memory(&self, plugin: &str) -> Result<bool, CallError> {
         let answer = self.schema_answer(plugin, Consistency::Stale).await?;
-        // Nodes that do not say it keep all memory.
         Ok(answer["keeps_memory"] != false)
     }
 
@@ -60,8 +56,7 @@ impl Client {
         }
     }
 
-    /// A page of a table's rows. For the next page, set [`TableQuery::after`] to [`TablePage::next`]. Needs nodes that
-    /// support cluster version 12 or later.
+    /// A page of a table's rows. For the next page, set [`TableQuery::after`] to [`TablePage::next`].
     pub async fn rows(&self, query: TableQuery) -> Result<TablePage, CallError> {
         match self.ask(Request::Rows(Box::new(query))).await? {
             Response::Rows(page) => Ok(page),
@@ -80,7 +75,7 @@ impl Client {
     }
 
     /// What would change for callers and for stored data if a version were activated. Waits for the compilation as
-    /// [`Client::activate`] does. Needs nodes with cluster version 12 or later.
+    /// [`Client::activate`] does.
     pub async fn check_upgrade(
         &self,
         candidate: Candidate,

@@ -1,4 +1,4 @@
-//! The settings of plugins. They are for admins, and need cluster version 14.
+//! The settings of plugins. They are for admins.
 
 use hostd_protocol::settings::{SettingInfo, SettingValue, SettingsChange};
 use hostd_protocol::{CallError, Request, Response};

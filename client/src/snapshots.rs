@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::client::Client;
 use crate::cluster::Route;
 use crate::failure;
-use crate::full_scan::{DEADLINE_WITHOUT_PROGRESS, follow, millis, receive, send};
+use crate::full_scan::{follow, millis, receive, send};
 use crate::link::Pending;
 
 /// Pieces that a download asks for ahead, so that it does not wait a round trip for each.
@@ -25,7 +25,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// A node and its snapshots.
 #[derive(Debug)]
 pub struct Snapshots {
-    client: Client,
     route: Route,
     timeout: Duration,
 }
@@ -34,7 +33,6 @@ impl Client {
     /// The snapshots of the first node that answers.
     pub async fn snapshots(&self) -> Result<Snapshots, CallError> {
         Ok(Snapshots {
-            client: self.clone(),
             route: self.any_route(None).await?,
             timeout: self.inner.timeout,
         })
@@ -65,16 +63,11 @@ impl Snapshots {
 
     /// Takes a compressed snapshot with every write that is acknowledged by now, however long that takes. Fails when the node
     /// makes no progress for `stall`. `progress` gets the number of bytes that it has read.
-    ///
-    /// Below cluster version 13 this is [`Self::take`], with a deadline of ten minutes or `stall`, whichever is longer.
     pub async fn take_with_progress(
         &self,
         stall: Duration,
         progress: impl FnMut(u64),
     ) -> Result<SnapshotInfo, CallError> {
-        if !self.client.reports_progress().await? {
-            return self.take(stall.max(DEADLINE_WITHOUT_PROGRESS)).await;
-        }
         self.follow(false, stall, progress).await
     }
 
@@ -84,9 +77,6 @@ impl Snapshots {
         stall: Duration,
         progress: impl FnMut(u64),
     ) -> Result<SnapshotInfo, CallError> {
-        if !self.client.reports_progress().await? {
-            return self.take_alone(stall.max(DEADLINE_WITHOUT_PROGRESS)).await;
-        }
         self.follow(true, stall, progress).await
     }
 

@@ -1,10 +1,9 @@
-//! Timers and jobs that are pending or have failed. In a cluster before version 12, every method here
-//! fails with [`FailureCode::Unsupported`].
+//! Timers and jobs that are pending or have failed.
 
 use std::collections::BTreeMap;
 
 use hostd_protocol::timers::{Backoff, JobCancellation, TimerPage, TimerQuery};
-use hostd_protocol::{CallError, FailureCode, Reply, Request, Response, TimerChange};
+use hostd_protocol::{CallError, Reply, Request, Response, TimerChange};
 use serde_bytes::ByteBuf;
 
 use crate::client::Client;
@@ -20,20 +19,15 @@ impl Client {
         }
     }
 
-    /// A page of the pending or the failed timers. Before cluster version 14 they come without their jobs.
+    /// A page of the pending or the failed timers.
     pub async fn timers(&self, query: &TimerQuery) -> Result<TimerPage, CallError> {
-        match self.ask(Request::Timers(Box::new(query.clone()))).await {
-            Ok(Response::Timers(page)) => Ok(page),
-            Ok(_) => Err(failure::unexpected()),
-            Err(CallError::Failed(failure)) if failure.code == FailureCode::Unsupported => {
-                self.timers_without_jobs(query).await
-            }
-            Err(error) => Err(error),
+        match self.ask(Request::Timers(Box::new(query.clone()))).await? {
+            Response::Timers(page) => Ok(page),
+            _ => Err(failure::unexpected()),
         }
     }
 
-    /// The steps that are delayed because they keep failing, as the node that answers knows them. It needs no leader, but
-    /// cluster version 14.
+    /// The steps that are delayed because they keep failing, as the node that answers knows them. It needs no leader.
     pub async fn backoffs(&self) -> Result<Vec<Backoff>, CallError> {
         match self.ask(Request::Backoffs).await? {
             Response::Backoffs(backoffs) => Ok(backoffs),
@@ -46,7 +40,7 @@ impl Client {
         self.ask_for_count(Request::ChangeTimers(change)).await
     }
 
-    /// Ends pending or failed jobs by their [ids](crate::ListedTimer::id), and returns their number. It needs cluster version 14.
+    /// Ends pending or failed jobs by their [ids](crate::ListedTimer::id), and returns their number.
     pub async fn cancel_jobs(&self, plugin: &str, ids: Vec<ByteBuf>) -> Result<u64, CallError> {
         let plugin = plugin.to_owned();
         self.ask_for_count(Request::CancelJobs(JobCancellation { plugin, ids }))

@@ -1,4 +1,4 @@
-//! Failed and slow requests. It needs an admin, and cluster version 16.
+//! Failed and slow requests. It needs an admin.
 
 pub use hostd_protocol::traces::{Line, TraceQuery, Traces};
 use hostd_protocol::{CallError, Request, Response};

@@ -1,8 +1,6 @@
 //! Activates versions of plugins, after the check for breaking changes that `hostctl plugin upgrade` makes.
 
-use hostd_protocol::cluster_version::VERSION_ACCOUNTING;
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
-use hostd_protocol::operation::{Feature, SCHEMAS};
 use hostd_protocol::{
     Activated, CallError, Candidate, Consistency, PluginChange, PluginInfo, Rejection,
     RejectionCode, Request, Response, hex,
@@ -11,12 +9,6 @@ use hostd_schema::Severity;
 
 use crate::client::{Client, activation, migration_request};
 use crate::failure;
-
-/// The check needs schemas, and the options of an upgrade.
-const CHECKS: Feature = Feature {
-    version: VERSION_ACCOUNTING,
-    ..SCHEMAS
-};
 
 impl Client {
     /// Activates a version that was uploaded or is kept; with `replace`, also instead of another one. Waits as long as the
@@ -34,7 +26,7 @@ impl Client {
             .await
     }
 
-    /// [`Client::activate`] with options. Others than the default and `allow_breaking` need cluster version 13.
+    /// [`Client::activate`] with options.
     pub async fn activate_with(
         &self,
         digest: [u8; 32],
@@ -74,10 +66,6 @@ impl Client {
         plugins: &[PluginInfo],
         progress: impl FnMut(&str),
     ) -> Result<bool, CallError> {
-        match self.require(CHECKS).await {
-            Err(error) if error.code() == "unsupported" => return Ok(false),
-            required => required?,
-        }
         let check = self
             .check_upgrade(Candidate::Stored(digest), progress)
             .await?;

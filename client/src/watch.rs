@@ -256,9 +256,9 @@ impl Watcher {
 
     async fn begin(&self, node: &Arc<Node>) -> Result<Live, Trouble> {
         let cluster = &self.client.inner.cluster;
-        let unreachable = |ended: &Ended| match ended {
-            Ended::Credentials(why) => Trouble::Final(failure::credentials(node.address(), why)),
-            ended => Trouble::Passing(no_watch(node, ended.message())),
+        let unreachable = |ended: &Ended| match failure::refusal(node.address(), ended) {
+            Some(refusal) => Trouble::Final(refusal),
+            None => Trouble::Passing(no_watch(node, ended.message())),
         };
         let connection = self
             .client

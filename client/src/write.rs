@@ -1,4 +1,4 @@
-//! Writing rows of tables, for admins, from cluster version 13 on. It must not know how rows are encoded.
+//! Writing rows of tables, for admins. It must not know how rows are encoded.
 
 use std::collections::VecDeque;
 use std::time::Duration;

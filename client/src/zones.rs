@@ -1,4 +1,4 @@
-//! The cluster's time zones. They need cluster version 13.
+//! The cluster's time zones.
 
 use hostd_protocol::zones::ZoneData;
 use hostd_protocol::{CallError, Reply, Request, Response};

@@ -15,7 +15,6 @@ mod backup;
 mod call;
 mod cli;
 mod cluster;
-mod compat;
 mod confirm;
 mod connect;
 mod data;

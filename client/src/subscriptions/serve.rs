@@ -8,7 +8,7 @@ use std::time::Duration;
 use hostd_protocol::backoff::ExponentialBackoff;
 use hostd_protocol::codec::FRAME_BYTES_MAX;
 use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
-use hostd_quic::{Close, Ended, FrameStream};
+use hostd_quic::{Ended, FrameStream};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::shared::Shared;
@@ -112,7 +112,6 @@ impl Task {
 
     /// Subscribes at one node, and stores its updates. Returns why that has ended.
     async fn serve(&mut self, address: &str) -> CallError {
-        // Calls have another connection, because an old node closes this one.
         let connection = match self.cluster.dialer.connect(address).await {
             Ok(connection) => WatchConnection::new(connection),
             Err(ended) => return lost(address, &ended),
@@ -204,21 +203,10 @@ impl Task {
 
 /// The error after a connection has ended.
 fn lost(address: &str, ended: &Ended) -> CallError {
-    let (code, message) = match ended {
-        Ended::Credentials(why) => return failure::credentials(address, why),
-        // It could not decode the request.
-        Ended::Closed(Close::Malformed, _) => (
-            FailureCode::Unsupported,
-            format!(
-                "{address} runs an older hostd that has no live queries: upgrade it first; `hostctl status` shows the versions"
-            ),
-        ),
-        ended => (
-            FailureCode::Unreachable,
-            format!("{address} serves no live queries: {}", ended.message()),
-        ),
-    };
-    Failure::new(code, message).into()
+    failure::refusal(address, ended).unwrap_or_else(|| {
+        let message = format!("{address} serves no live queries: {}", ended.message());
+        Failure::new(FailureCode::Unreachable, message).into()
+    })
 }
 
 fn is_unreachable(error: &CallError) -> bool {

@@ -1,17 +1,16 @@
-//! Live queries at nodes that are slow, silent or old.
+//! Live queries at nodes that are slow or silent.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{StreamExt as _, unfold};
-use hostd_client::{CallError, Client, Credentials, Reply};
-use hostd_gateway::{Listeners, Live, LiveReply, LiveUpdate, Subscriptions};
+use hostd_client::{CallError, Reply};
+use hostd_gateway::{Live, LiveReply, LiveUpdate, Subscriptions};
 use hostd_protocol::Call;
-use hostd_quic::Close;
 use hostd_schema::Dates;
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::support::{FakeNode, WITHIN, World};
 use crate::{paused_clock, paused_world};
@@ -123,32 +122,4 @@ async fn a_query_passes_over_a_node_without_live_queries() {
         script.send(7).await;
         assert_eq!(next(&mut live).await, Ok(Reply::Integer(7)));
     }
-}
-
-#[tokio::test]
-async fn a_node_that_cannot_decode_the_request_is_named_as_too_old() {
-    let world = paused_world(1);
-    let credentials = Credentials::from_dir_node(world.pki.path(), 1).unwrap();
-    let listeners = Listeners::bind_quic("127.0.0.1:0".parse().unwrap(), &credentials);
-    let old = listeners.unwrap().quic;
-    let address = old.local_addr().unwrap().to_string();
-    tokio::spawn(async move {
-        while let Some(incoming) = old.accept().await {
-            if let Ok(connection) = incoming.await
-                && let Ok(_stream) = connection.accept_bi().await
-            {
-                // The client dials again at once, and the paused clock advances only while all tasks wait.
-                sleep(Duration::from_millis(50)).await;
-                Close::Malformed.close(&connection, "an unknown request");
-            }
-        }
-    });
-    let builder = Client::builder().servers([&address]).timeout(WITHIN);
-    let builder = builder.credentials(world.credentials()).one_shot();
-    let mut live = builder.connect().await.unwrap().live("node", NONE);
-    let error = next(&mut live).await.unwrap_err();
-    assert_eq!(error.code(), "unsupported");
-    let start = format!("{address} runs an older hostd");
-    assert!(error.message().starts_with(&start), "{error}");
-    assert_eq!(next(&mut live).await, Err(error));
 }

@@ -469,3 +469,31 @@ async fn watches_that_are_not_polled_do_not_stop_another() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_node_before_0_7_is_named_with_the_advice_to_upgrade() {
+    let world = paused_world(1);
+    let credentials = Credentials::from_dir_node(world.pki.path(), 1).unwrap();
+    let mut tls = credentials.server_config().unwrap();
+    tls.alpn_protocols = vec!["hostd/2".into(), "hostd/1".into()];
+    let config = hostd_quic::server_config(tls);
+    let old = hostd_quic::bind("127.0.0.1:0".parse().unwrap(), Some(config)).unwrap();
+    let address = old.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Some(incoming) = old.accept().await {
+            assert!(incoming.await.is_err());
+        }
+    });
+    let builder = || world.builder(&[]).servers([&address]);
+    let client = builder().one_shot().connect().await.unwrap();
+    for error in [
+        builder().connect().await.unwrap_err(),
+        client.call("ticket", NONE).await.unwrap_err(),
+        client.snapshots().await.unwrap_err(),
+        client.live("node", NONE).next().await.unwrap_err(),
+    ] {
+        assert_eq!(error.code(), "unsupported", "{error}");
+        let start = format!("{address} runs a hostd before 0.7");
+        assert!(error.message().starts_with(&start), "{error}");
+    }
+}

@@ -174,7 +174,6 @@ export class Connection {
         if (answer instanceof HostdError) return;
         if (isView(answer.result)) {
           if (!this.isOpen && this.#login.isRenewable) this.#renewal.accept(answer.result);
-          // A node that does not know this request refuses it, and sends whole messages.
           if (!this.isOpen && this.#socket.hidesProgress) this.send('"op":"split"', () => {});
           this.see(answer.result);
         } else if (!this.isOpen) {

@@ -9,7 +9,7 @@ export class Deploy {
   readonly listeners = new Listeners();
   isOutdated = false;
 
-  /** Takes what a node has said of its deploy. Older nodes say nothing, and neither does a node's own origin. */
+  /** Takes what a node has said of its deploy. On a node's own origin, it says nothing. */
   see(url: URL, deploy: string | undefined): void {
     if (deploy === undefined) return;
     if (!loaded.has(url.href)) loaded.set(url.href, deploy);

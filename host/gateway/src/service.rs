@@ -196,7 +196,6 @@ pub trait Catalogue {
         ClusterInfo {
             database_count: 1,
             dates: Dates::default(),
-            has_attempts: true,
         }
     }
 }
@@ -208,8 +207,6 @@ pub struct ClusterInfo {
     pub database_count: u32,
     /// Converts the cluster's time to dates, for typed replies.
     pub dates: Dates,
-    /// Whether its version allows [`Mode::Attempt`] for a call that has a request id.
-    pub has_attempts: bool,
 }
 
 /// Who submits calls, and how they run.

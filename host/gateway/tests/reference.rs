@@ -119,8 +119,7 @@ async fn errors_are_answered_as_the_table_says() {
     authority.issue_node(1).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any = "127.0.0.1:0".parse().unwrap();
-    let listeners = Listeners::bind(any, &credentials, Require::Nothing)
-        .unwrap();
+    let listeners = Listeners::bind(any, &credentials, Require::Nothing).unwrap();
     let address = listeners.quic.local_addr().unwrap();
     let errors: Arc<[CallError]> = errors().into();
     let _gateway = Gateway::serve(

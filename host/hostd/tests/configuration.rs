@@ -234,10 +234,7 @@ fn providers_are_the_same_by_flags_and_in_the_file() {
         inline,
         &format!("jwt-provider = ['{staff}', '{shop}']"),
     ] {
-        let config = from_file(file)
-            .unwrap()
-            .into_config()
-            .unwrap();
+        let config = from_file(file).unwrap().into_config().unwrap();
         assert_eq!(config.access.jwt_providers[0].audiences, ["a", "b"]);
         assert_eq!(config.access.jwt_providers[1].clients, ["c"]);
         assert!(by_flags.ends_with(&format!("{config:?}")), "{config:?}");

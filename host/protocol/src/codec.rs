@@ -7,7 +7,7 @@
 use std::convert::Infallible;
 
 use postcard::{DeserializerError, UnexpectedEnd};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use thiserror::Error;
 
 use crate::bounded::{Bounded, Left};
@@ -39,6 +39,11 @@ pub enum DecodeError {
         limit: usize,
     },
 }
+
+/// The content of a variant that was removed. postcard numbers variants by position, so a placeholder keeps the numbers of
+/// the later ones. It has no values, and so never decodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Retired {}
 
 /// Encodes a value.
 ///

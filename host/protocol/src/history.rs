@@ -9,7 +9,7 @@ use serde_bytes::ByteBuf;
 
 pub use self::causes::DeferredLine;
 pub use self::tree::{Inner, Tree, trees};
-use crate::{Outcome, TimeNs, tagged};
+use crate::{Outcome, TimeNs};
 
 /// A piece of the log.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -119,7 +119,6 @@ pub struct Difference {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteDifference {
     /// What was compared.
-    #[serde(default, with = "tagged::only")]
     pub compared: Compared,
     /// The key, or a timer's id. For a row of a table it is `TABLE/KEY`, and the values are JSON without secret fields.
     pub key: ByteBuf,
@@ -130,7 +129,6 @@ pub struct WriteDifference {
     /// What the other one wrote.
     pub candidate: Written,
     /// For these two, whether the version has left the value as it was.
-    #[serde(default, with = "tagged::only")]
     pub is_unchanged: [bool; 2],
 }
 

@@ -68,7 +68,6 @@ pub mod zones;
 pub use call::{ARGUMENTS_MAX, Call, Consistency, arguments_max};
 pub use caller::Principal;
 pub use cluster_version::EngineIdentity;
-pub use compat::{CertificateWarning, StatusRow};
 pub use decoder::EntryDecoder;
 pub use description::{
     Access, Argument, ArgumentKind, ArgumentType, CommandDescription, PluginDescription,
@@ -114,13 +113,10 @@ pub type NodeId = u64;
 pub type TimeNs = u64;
 
 /// ALPN protocol of client connections.
-pub const ALPN_CLIENT: &[u8] = b"hostd/1";
+pub const ALPN_CLIENT: &[u8] = b"hostd/3";
 
-/// The same for a client that knows [`Response::Blocks`].
-pub const ALPN_CLIENT_2: &[u8] = b"hostd/2";
-
-/// The same for a client that also knows [`Response::Tagged`]. The client library and nodes offer all three, and prefer this one.
-pub const ALPN_CLIENT_3: &[u8] = b"hostd/3";
+/// ALPN protocols of clients before hostd 0.7. A node accepts them only to tell the client to upgrade.
+pub const ALPN_OUTDATED_CLIENTS: [&[u8]; 2] = [b"hostd/2", b"hostd/1"];
 
 /// ALPN protocol of connections between nodes.
 pub const ALPN_PEER: &[u8] = b"hostd-peer/1";

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{DryRun, Failure, TimeNs};
+use crate::TimeNs;
+use crate::codec::Retired;
 
 /// The code with which an upgrade is rejected if the new version can neither read the state nor migrate it.
 pub const UNREADABLE_STATE: &str = "state_version";
@@ -153,17 +154,9 @@ pub enum MigrationRequest {
         /// The plugin's name.
         plugin: String,
     },
-    /// Answered by [`Response::MigrationDryRun`](crate::Response::MigrationDryRun).
-    DryRun {
-        /// The component.
-        #[serde(with = "serde_bytes")]
-        component: Vec<u8>,
-        /// How many calls are repeated at most.
-        last: u32,
-        /// What the upgrade may do to stored data.
-        options: UpgradeOptions,
-    },
-    /// A dry run that is answered by [`Response::DryRunReport`](crate::Response::DryRunReport), from cluster version 14 on.
+    #[doc(hidden)]
+    Retired2(Retired),
+    /// A dry run that is answered by [`Response::DryRunReport`](crate::Response::DryRunReport).
     Trial {
         /// The component.
         #[serde(with = "serde_bytes")]
@@ -175,26 +168,17 @@ pub enum MigrationRequest {
         /// [`UpgradeOptions::skip_invariants`].
         skip_invariants: bool,
     },
-    /// Whether a migration waits for its [verdict](MigrationVerdict), from cluster version 14 on. Answered by
+    /// Whether a migration waits for its [verdict](MigrationVerdict). Answered by
     /// [`Response::Reply`](crate::Response::Reply): 1 or 0.
     AwaitsVerdict {
         /// The plugin's name.
         plugin: String,
     },
-    /// The steps that have run, from cluster version 16 on. Answered by [`Response::Steps`](crate::Response::Steps).
+    /// The steps that have run. Answered by [`Response::Steps`](crate::Response::Steps).
     Steps {
         /// The plugin's name.
         plugin: String,
     },
-}
-
-/// A dry run with the report of its migration.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct MigrationDryRun {
-    /// `None` if there is no migration, or it has failed before its last row.
-    pub report: Option<MigrationReport>,
-    /// The repeated calls, or why the version cannot take over.
-    pub calls: Result<DryRun, Failure>,
 }
 
 /// What a migration has done to the data. The state keeps it, so its encoding is part of the cluster version.

@@ -11,10 +11,10 @@ use serde_bytes::ByteBuf;
 
 use crate::backup::MemberBackup;
 pub use crate::call::{ARGUMENTS_MAX, Call, Consistency};
-use crate::codec::DecodeError;
+use crate::codec::{DecodeError, Retired};
 use crate::dry_run::DryRunReport;
 use crate::live::{LiveRequest, LiveUpdate};
-use crate::migration::{MigrationDryRun, MigrationReport, MigrationRequest};
+use crate::migration::{MigrationReport, MigrationRequest};
 use crate::outbox::{EndpointOptions, EndpointStatus, OutboxChange, OutboxPage, OutboxQuery};
 use crate::past::{Answer, Question};
 use crate::plugin_logs::{Logs, LogsQuery};
@@ -24,14 +24,12 @@ use crate::rows::read::{ReadRequest, ReadResponse};
 use crate::rows::sizes::TableSize;
 use crate::rows::write::{WriteRequest, WriteResponse};
 use crate::tagged::{self, Tagged};
-use crate::timers::{
-    Backoff, FailedTimerPage, PendingTimerPage, TimerChange, TimerPage, TimerQuery,
-};
+use crate::timers::{Backoff, TimerChange, TimerPage, TimerQuery};
 use crate::{
-    Candidate, CertificateWarning, ClockComparison, ClockInfo, ClusterStatus, DryRun, Limits,
-    LogPage, Member, NodeId, NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy,
-    PolicyChange, RaftInfo, Reply, SnapshotInfo, SnapshotRequest, TablePage, TableQuery, TokenInfo,
-    TokenRequest, UpgradeCheck, Verified, Watch, WatchItem,
+    Candidate, ClockComparison, ClockInfo, ClusterStatus, Limits, LogPage, Member, NodeId,
+    NodeStatus, PluginChange, PluginDescription, PluginInfo, Policy, PolicyChange, RaftInfo, Reply,
+    SnapshotInfo, SnapshotRequest, TablePage, TableQuery, TokenInfo, TokenRequest, UpgradeCheck,
+    Verified, Watch, WatchItem,
 };
 
 /// A client's request.
@@ -76,15 +74,8 @@ pub enum Request {
         /// How many lines at most.
         count: u32,
     },
-    /// Run the last logged calls of a plugin again with another version, only on the answering node and without any
-    /// effect. Answered by [`Response::DryRun`].
-    DryRun {
-        /// The component.
-        #[serde(with = "serde_bytes")]
-        component: Vec<u8>,
-        /// How many calls at most.
-        last: u32,
-    },
+    #[doc(hidden)]
+    Retired10(Retired),
     /// Make a checkpoint, and compare the states of all members at it, row by row where they differ.
     /// Answered by [`Response::Verified`].
     Verify {
@@ -127,41 +118,28 @@ pub enum Request {
     /// The cluster's identity. A cluster that was restored from a snapshot of this one has another identity. Answered
     /// by [`Response::Reply`]: a text.
     Cluster,
-    /// How the members' clocks compare. Answered by [`Response::Clocks`]. Nodes with cluster version 9 or later know it.
+    /// How the members' clocks compare. Answered by [`Response::Clocks`].
     Clocks,
-    /// Whose certificates were revoked. Answered by [`Response::Revoked`]. Nodes with cluster version 10 or later know it.
+    /// Whose certificates were revoked. Answered by [`Response::Revoked`].
     Revoked,
-    /// Which certificates of members need somebody. Answered by [`Response::Certificates`]. Nodes with cluster version 10 or
-    /// later know it.
-    Certificates {
-        /// The members to ask. One that does not answer delays the others by a second.
-        nodes: Vec<NodeId>,
-    },
-    /// How many failed timers each plugin has on the answering node. Answered by [`Response::FailedTimerCounts`]. Nodes
-    /// with cluster version 12 or later know it, and the next two.
+    #[doc(hidden)]
+    Retired25(Retired),
+    /// How many failed timers each plugin has on the answering node. Answered by [`Response::FailedTimerCounts`].
     FailedTimerCounts,
-    /// Lists failed timers. Answered by [`Response::FailedTimers`].
-    FailedTimers {
-        /// Only those of this plugin, or of one [database](crate::database).
-        plugin: Option<String>,
-        /// Empty, or [`FailedTimerPage::next`] of the page before.
-        from: ByteBuf,
-        /// How many at most.
-        count: u32,
-    },
+    #[doc(hidden)]
+    Retired27(Retired),
     /// Retries or drops failed timers. Answered by [`Response::Reply`]: their number.
     ChangeTimers(TimerChange),
-    /// The schema of a running plugin. Answered by [`Response::Schema`]. Nodes with cluster version 12 or later know it.
+    /// The schema of a running plugin. Answered by [`Response::Schema`].
     Schema {
         /// The plugin's name.
         plugin: String,
         /// How fresh the answer must be.
         consistency: Consistency,
     },
-    /// Rows of a plugin's table. Answered by [`Response::Rows`]. Nodes with cluster version 12 or later know it.
+    /// Rows of a plugin's table. Answered by [`Response::Rows`].
     Rows(Box<TableQuery>),
-    /// What activating a version of a plugin would change for callers and for stored data. Answered by
-    /// [`Response::UpgradeCheck`]. Nodes with cluster version 12 or later know it.
+    /// What activating a version of a plugin would change for callers and for stored data. Answered by [`Response::UpgradeCheck`].
     CheckUpgrade {
         /// The version.
         candidate: Candidate,
@@ -176,39 +154,35 @@ pub enum Request {
         /// How long it blocks at most, in milliseconds. A retry has what is left.
         wait_ms: u64,
     },
-    /// The endpoints, each with its backlog. Answered by [`Response::Endpoints`]. Nodes with cluster version 12 or later
-    /// know it, and the next two.
+    /// The endpoints, each with its backlog. Answered by [`Response::Endpoints`].
     Endpoints,
     /// Lists requests of the outbox. Answered by [`Response::Outbox`].
     Outbox(OutboxQuery),
     /// Changes endpoints or their requests. Answered by [`Response::Reply`]: how many it has changed.
     ChangeOutbox(Box<OutboxChange>),
-    /// A request about [live queries](crate::live), on a stream that has no others. Answered by [`Response::Live`] again
-    /// and again. Nodes with cluster version 12 or later know it.
+    /// A request about [live queries](crate::live), on a stream that has no others. Answered by [`Response::Live`] again and again.
     Live(LiveRequest),
-    /// A request about a plugin's migration. Nodes with cluster version 13 or later know it.
+    /// A request about a plugin's migration.
     Migration {
         /// What is asked for.
         request: Box<MigrationRequest>,
         /// How long the node may take before it answers `timeout`, in milliseconds.
         timeout_ms: u32,
     },
-    /// The options of all endpoints. Answered by [`Response::EndpointOptions`]. Nodes with cluster version 13 or later know it.
+    /// The options of all endpoints. Answered by [`Response::EndpointOptions`].
     EndpointOptions,
-    /// As [`Request::Verify`], but it may take any time. Nodes with cluster version 13 or later know it, and the next one.
+    /// As [`Request::Verify`], but it may take any time.
     VerifyUnlessStalled {
         /// How long a member may make no progress, in milliseconds.
         stall_ms: u32,
     },
     /// How far the answering node is with its newest scan of this kind. Answered by [`Response::Progress`].
     Progress(FullScan),
-    /// Each member's continuous backup. Answered by [`Response::Backups`]. Nodes with cluster version 13 or later know it,
-    /// and the next one.
+    /// Each member's continuous backup. Answered by [`Response::Backups`].
     Backups,
     /// A question that the node answers from its own log. Answered by [`Response::Past`].
     Past(Box<Question>),
-    /// Reads tables at one revision. Answered by [`Response::ReadRows`]. Nodes with cluster version 13 or later know it,
-    /// and the next three.
+    /// Reads tables at one revision. Answered by [`Response::ReadRows`].
     ReadRows(Box<ReadRequest>),
     /// Writes rows of tables. Answered by [`Response::WriteRows`].
     WriteRows(Box<WriteRequest>),
@@ -223,67 +197,54 @@ pub enum Request {
     ZonesVersion,
     /// Replaces the rules of time zones. Answered by [`Response::Done`].
     UpdateZones(Box<crate::zones::ZoneData>),
-    /// A plugin's output and failures on all members. Answered by [`Response::PluginLogs`]. Nodes with cluster version 13 or
-    /// later know it, and the next one.
+    /// A plugin's output and failures on all members. Answered by [`Response::PluginLogs`].
     PluginLogs(Box<LogsQuery>),
-    /// Lists timers, jobs and schedules by their due times. Answered by [`Response::PendingTimers`].
-    PendingTimers {
-        /// Only those of this plugin, or of one of its [databases](crate::database).
-        plugin: Option<String>,
-        /// Empty, or [`PendingTimerPage::next`] of the page before.
-        from: ByteBuf,
-        /// How many at most.
-        count: u32,
-    },
-    /// What the commands of plugins have used on all members. Answered by [`Response::Profile`]. Nodes with cluster
-    /// version 13 or later know it.
+    #[doc(hidden)]
+    Retired50(Retired),
+    /// What the commands of plugins have used on all members. Answered by [`Response::Profile`].
     Profile,
-    /// The settings of a plugin. Answered by [`Response::Settings`]. Nodes with cluster version 14 or later know it, and
-    /// the next one.
+    /// The settings of a plugin. Answered by [`Response::Settings`].
     Settings {
         /// The plugin's name.
         plugin: String,
     },
     /// Sets and resets settings of a plugin. Answered by [`Response::Done`].
     ChangeSettings(Box<crate::settings::SettingsChange>),
-    /// Lists pending or failed timers with their jobs. Answered by [`Response::Timers`]. Nodes with cluster version 14 or
-    /// later know it, and the next two.
+    /// Lists pending or failed timers with their jobs. Answered by [`Response::Timers`].
     Timers(Box<TimerQuery>),
     /// The steps that the answering node knows to be delayed. Answered by [`Response::Backoffs`].
     Backoffs,
     /// Cancels jobs. Answered by [`Response::Reply`]: their number.
     CancelJobs(crate::timers::JobCancellation),
-    /// Checks a plugin's invariants. Answered by [`Response::Audit`]. Nodes with cluster version 14 or later know it.
+    /// Checks a plugin's invariants. Answered by [`Response::Audit`].
     Audit(Box<crate::invariants::AuditStep>),
-    /// Lists the rows that are kept beside tables. Answered by [`Response::KeptRows`]. Nodes with cluster version 14 or later
-    /// know it, and the next one.
+    /// Lists the rows that are kept beside tables. Answered by [`Response::KeptRows`].
     KeptRows,
     /// Takes a step in a change of whole tables. Answered by [`Response::Reply`]: a [`crate::rows::bulk::Stepped`].
     Bulk(Box<crate::rows::bulk::BulkChange>),
-    /// Plans a deploy, or applies one. Nodes with cluster version 15 or later know it.
+    /// Plans a deploy, or applies one.
     Deploy {
         /// What is asked for.
         request: Box<crate::deploy::DeployRequest>,
         /// How long the node may take before it answers `timeout`, in milliseconds.
         timeout_ms: u32,
     },
-    /// Changes what the cluster keeps of sites. Answered by [`Response::Reply`]. Nodes with cluster version 15 or later know it.
+    /// Changes what the cluster keeps of sites. Answered by [`Response::Reply`].
     Site(crate::site::SiteChange),
-    /// Ends the logins of a user. Answered by [`Response::Reply`] with their number. Nodes with cluster version 15 or later know it.
+    /// Ends the logins of a user. Answered by [`Response::Reply`] with their number.
     EndLogins(crate::logins::UserLogins),
-    /// How far deleted data are erased. Answered by [`Response::Erasure`]. Nodes with cluster version 15 or later know it.
+    /// How far deleted data are erased. Answered by [`Response::Erasure`].
     Erasure,
-    /// The status of all members with their warnings. Answered by [`Response::ClusterStatus`]. Nodes with
-    /// [`ALPN_CLIENT_3`](crate::ALPN_CLIENT_3) know it.
+    /// The status of all members with their warnings. Answered by [`Response::ClusterStatus`].
     ClusterStatus,
-    /// Plans the rollback of a deploy, or applies it. Nodes with cluster version 16 or later know it.
+    /// Plans the rollback of a deploy, or applies it.
     Rollback {
         /// What is asked for.
         request: Box<crate::rollback::RollbackRequest>,
         /// How long the node may take before it answers `timeout`, in milliseconds.
         timeout_ms: u32,
     },
-    /// Failed and slow requests at all members. Answered by [`Response::Traces`]. Nodes with cluster version 16 or later know it.
+    /// Failed and slow requests at all members. Answered by [`Response::Traces`].
     Traces(Box<crate::traces::TraceQuery>),
 }
 
@@ -297,6 +258,12 @@ pub enum FullScan {
 }
 
 impl Request {
+    /// Whether an encoded request is a [retired](Retired) one. Superseded methods of the client library 0.7 send those.
+    pub fn is_retired(encoded: &[u8]) -> bool {
+        const MIGRATION: u8 = 37;
+        matches!(encoded, [10 | 25 | 27 | 50, ..] | [MIGRATION, 2, ..])
+    }
+
     /// The time limit that a client sets for each attempt, if the request has one.
     pub fn timeout_ms_mut(&mut self) -> Option<&mut u32> {
         match self {
@@ -355,8 +322,8 @@ pub enum Response {
     Plugins(Vec<PluginInfo>, Box<Limits>),
     /// A piece of the log.
     Log(LogPage),
-    /// The result of a dry run.
-    DryRun(Box<DryRun>),
+    #[doc(hidden)]
+    Retired8(Retired),
     /// The result of comparing the members' states.
     Verified(Box<Verified>),
     /// A read command's reply.
@@ -388,20 +355,19 @@ pub enum Response {
     Clocks(ClockComparison),
     /// Clients by name, each with the last second (since the Unix epoch) whose certificates are refused.
     Revoked(BTreeMap<String, u64>),
-    /// What is wrong with certificates, by member. Those without such certificates are missing.
-    Certificates(BTreeMap<NodeId, Vec<CertificateWarning>>),
+    #[doc(hidden)]
+    Retired22(Retired),
     /// The number of failed timers, by plugin.
     FailedTimerCounts(BTreeMap<String, u64>),
-    /// Some failed timers.
-    FailedTimers(FailedTimerPage),
+    #[doc(hidden)]
+    Retired24(Retired),
     /// A plugin's schema, as JSON.
     Schema(String),
     /// Rows of a table.
     Rows(TablePage),
     /// The result of checking a version of a plugin.
     UpgradeCheck(Box<UpgradeCheck>),
-    /// The call may block, so it was not run: send it as [`Request::Block`]. Only on connections with
-    /// [`ALPN_CLIENT_2`](crate::ALPN_CLIENT_2), and from cluster version 12 on. Otherwise calls do not block.
+    /// The call may block, so it was not run: send it as [`Request::Block`].
     Blocks {
         /// How long, in milliseconds; `None` for ever.
         wait_ms: Option<u64>,
@@ -414,8 +380,8 @@ pub enum Response {
     Live(LiveUpdate),
     /// The report of a plugin's last migration, if it has one.
     MigrationReport(Option<Box<MigrationReport>>),
-    /// The result of a dry run, with the report of its migration.
-    MigrationDryRun(Box<MigrationDryRun>),
+    #[doc(hidden)]
+    Retired33(Retired),
     /// The options of the endpoints that have any, by name.
     EndpointOptions(BTreeMap<String, EndpointOptions>),
     /// How much a [`FullScan`] has read.
@@ -434,8 +400,8 @@ pub enum Response {
     TableSizes(Vec<TableSize>),
     /// A plugin's output and failures.
     PluginLogs(Box<Logs>),
-    /// Some timers that have not fired yet.
-    PendingTimers(PendingTimerPage),
+    #[doc(hidden)]
+    Retired43(Retired),
     /// What the commands of plugins have used.
     Profile(Profiles),
     /// The settings of a plugin: those that it declares in their order, and then values that are only kept.
@@ -451,15 +417,15 @@ pub enum Response {
         /// Whether this was the last step. Before it, no invariant is known to hold.
         is_done: bool,
     },
-    /// What older clients get in place of [`Response::DryRunReport`].
-    Trial(Box<crate::compat::Trial>),
+    #[doc(hidden)]
+    Retired49(Retired),
     /// The rows that are kept beside tables.
     KeptRows(Vec<crate::rows::bulk::Kept>),
     /// What a deploy would do.
     Plan(Box<crate::deploy::Plan>),
     /// How far deleted data are erased; `None` if erasure is off.
     Erasure(Option<crate::erasure::Erasure>),
-    /// Another response in the [tagged encoding](tagged). Only on connections with [`ALPN_CLIENT_3`](crate::ALPN_CLIENT_3).
+    /// Another response in the [tagged encoding](tagged).
     Tagged(ByteBuf),
     /// The status of all members.
     ClusterStatus(Tagged<ClusterStatus>),
@@ -498,6 +464,62 @@ impl Response {
         match self {
             Self::Tagged(bytes) => tagged::decode(&bytes),
             other => Ok(other),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+
+    /// The names of an enum's variants in the order of their numbers. serde lists them in its error about an unknown one.
+    fn variants<T: DeserializeOwned + std::fmt::Debug>() -> Vec<String> {
+        let error = serde_json::from_str::<T>(r#""?""#).unwrap_err().to_string();
+        let quoted = error.split('`').skip(3).step_by(2);
+        quoted.map(str::to_owned).collect()
+    }
+
+    /// Released programs use these numbers. New variants go to the end.
+    #[test]
+    fn variants_keep_their_numbers() {
+        let check = |actual: Vec<String>, pinned: &str| {
+            let pinned: Vec<_> = pinned.split(' ').collect();
+            assert_eq!(actual[..pinned.len()], pinned);
+        };
+        check(
+            variants::<Request>(),
+            "Call OpenSession CloseSession Commands Status Members Member Plugin Plugins Log Retired10 Verify Read Policy \
+             ChangePolicy Snapshot Metrics Barrier Raft Clock Token Watch Cluster Clocks Revoked Retired25 FailedTimerCounts \
+             Retired27 ChangeTimers Schema Rows CheckUpgrade Block Endpoints Outbox ChangeOutbox Live Migration EndpointOptions \
+             VerifyUnlessStalled Progress Backups Past ReadRows WriteRows Feed TableSizes ZonesVersion UpdateZones PluginLogs \
+             Retired50 Profile Settings ChangeSettings Timers Backoffs CancelJobs Audit KeptRows Bulk Deploy Site EndLogins \
+             Erasure ClusterStatus Rollback Traces",
+        );
+        check(
+            variants::<Response>(),
+            "Reply Session Done Commands Status Members Plugins Log Retired8 Verified Read Writes Policy Snapshots SnapshotPiece \
+             Metrics Raft Clock Tokens Watched Clocks Revoked Retired22 FailedTimerCounts Retired24 Schema Rows UpgradeCheck \
+             Blocks Endpoints Outbox Live MigrationReport Retired33 EndpointOptions Progress Backups Past ReadRows WriteRows \
+             Feed TableSizes PluginLogs Retired43 Profile Settings Timers Backoffs Audit Retired49 KeptRows Plan Erasure Tagged \
+             ClusterStatus DryRunReport Steps RollbackPlan Traces",
+        );
+        check(
+            variants::<MigrationRequest>(),
+            "Change Report Retired2 Trial AwaitsVerdict Steps",
+        );
+    }
+
+    #[test]
+    fn exactly_the_placeholders_count_as_retired() {
+        let nested = variants::<MigrationRequest>();
+        for (name, number) in variants::<Request>().iter().zip(0..) {
+            for (inner, inner_number) in nested.iter().zip(0..) {
+                let name = if name == "Migration" { inner } else { name };
+                let is_retired = Request::is_retired(&[number, inner_number]);
+                assert_eq!(is_retired, name.starts_with("Retired"), "{name}");
+            }
         }
     }
 }

@@ -202,7 +202,7 @@ impl ClusterStatus {
 }
 
 /// A difference of clocks in milliseconds, if it is large enough for an operator to correct it.
-pub(crate) fn wrong_ms(ahead_ns: i64) -> Option<i64> {
+fn wrong_ms(ahead_ns: i64) -> Option<i64> {
     ClockComparison::is_wrong(ahead_ns).then_some(ahead_ns / 1_000_000)
 }
 

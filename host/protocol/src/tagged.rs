@@ -50,34 +50,6 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Tagged<T> {
     }
 }
 
-/// For a new field of a type that older clients get in postcard: `#[serde(default, with = "tagged::only")]`. The field takes
-/// no bytes there, and is read as its default.
-// serde's flag "human readable" is all that tells the two encodings apart.
-pub(crate) mod only {
-    use super::{Deserialize, Deserializer, Serialize, Serializer};
-
-    pub(crate) fn serialize<T: Serialize, S: Serializer>(
-        value: &T,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        if serializer.is_human_readable() {
-            value.serialize(serializer)
-        } else {
-            serializer.serialize_unit()
-        }
-    }
-
-    pub(crate) fn deserialize<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<T, D::Error> {
-        if deserializer.is_human_readable() {
-            T::deserialize(deserializer)
-        } else {
-            <()>::deserialize(deserializer).map(|()| T::default())
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,7 +64,7 @@ mod tests {
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct After {
         first: u64,
-        #[serde(default, with = "only")]
+        #[serde(default)]
         added: Vec<i64>,
         last: String,
     }
@@ -121,15 +93,5 @@ mod tests {
 
         let inside = codec::encode(&(Tagged::from(after), 7_u8));
         assert_eq!(codec::decode(&inside), Ok((Tagged::from(before), 7_u8)));
-    }
-
-    #[test]
-    fn an_added_field_leaves_postcard_as_it_was() {
-        let (before, after) = both(vec![-1]);
-        assert_eq!(codec::encode(&after), codec::encode(&before));
-        assert_eq!(
-            codec::decode(&codec::encode(&before)),
-            Ok(both(Vec::new()).1)
-        );
     }
 }

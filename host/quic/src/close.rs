@@ -9,6 +9,9 @@ const NOT_ACCEPTED: &str = "the other side's certificate is not accepted: ";
 /// The TLS alert `unknown_ca`.
 const UNKNOWN_CA: u8 = 48;
 
+/// The TLS alert `no_application_protocol`.
+const NO_APPLICATION_PROTOCOL: u8 = 120;
+
 /// Application error codes of hostd's connections. A reason for people is sent with the code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Close {
@@ -60,6 +63,8 @@ impl Close {
 pub enum Ended {
     /// One side does not accept the other's certificate. Trying again is useless.
     Credentials(String),
+    /// The other side speaks none of the ALPN protocols that this side has offered.
+    Protocol(String),
     /// The other side closed it and said why.
     Closed(Close, String),
     /// The other side does not answer, or this side has closed the connection.
@@ -79,6 +84,7 @@ impl Ended {
                 }
             }
             ConnectionError::ConnectionClosed(close) => match alert(close.error_code.into()) {
+                Some(alert @ NO_APPLICATION_PROTOCOL) => Self::Protocol(theirs(alert)),
                 Some(alert) => Self::Credentials(theirs(alert)),
                 None => Self::Lost(error.to_string()),
             },
@@ -103,7 +109,10 @@ impl Ended {
     /// One line for a person.
     pub fn message(&self) -> &str {
         match self {
-            Self::Credentials(message) | Self::Closed(_, message) | Self::Lost(message) => message,
+            Self::Credentials(message)
+            | Self::Protocol(message)
+            | Self::Closed(_, message)
+            | Self::Lost(message) => message,
         }
     }
 }
@@ -111,9 +120,10 @@ impl Ended {
 impl From<Ended> for String {
     fn from(ended: Ended) -> Self {
         match ended {
-            Ended::Credentials(message) | Ended::Closed(_, message) | Ended::Lost(message) => {
-                message
-            }
+            Ended::Credentials(message)
+            | Ended::Protocol(message)
+            | Ended::Closed(_, message)
+            | Ended::Lost(message) => message,
         }
     }
 }
@@ -133,7 +143,9 @@ fn theirs(alert: u8) -> String {
         45 => "this certificate has expired",
         UNKNOWN_CA => "this certificate was issued by another authority",
         116 => "it requires a certificate",
-        120 => "it does not know this protocol; check that it is hostd, and its version",
+        NO_APPLICATION_PROTOCOL => {
+            "it does not know this protocol; check that it is hostd, and its version"
+        }
         other => return format!("the other side refused the handshake with TLS alert {other}"),
     };
     format!("the other side refused the handshake: {why}")

@@ -48,7 +48,6 @@ mod archiving;
 mod clock;
 mod cluster;
 mod codel;
-mod compat;
 mod config;
 mod cost;
 mod directory;

@@ -22,8 +22,8 @@ use hostd_machine::{RowsAnswer, RowsQuestion};
 use hostd_protocol::profile::NodeProfile;
 use hostd_protocol::traces::{TraceQuery, Traces};
 use hostd_protocol::{
-    CertificateWarning, ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure,
-    FailureCode, MemberChange, MemberStatus, NodeId, NodeStatus, Outcome, TimeNs,
+    ClockComparison, Command, EngineIdentity, EnrollRequest, Enrolled, Failure, FailureCode,
+    MemberChange, MemberStatus, NodeId, NodeStatus, Outcome, TimeNs,
     outbox::{RequestId, Selection},
     plugin_logs::{Line, LogsQuery},
     tagged::Tagged,
@@ -265,7 +265,7 @@ pub enum PeerRequest {
         /// The cluster's time, if the sender knows it.
         time: Option<TimeNs>,
     },
-    /// Any node: which of your certificates need an operator?
+    /// Is refused. A node of hostd 0.7 sends it for its older clients, and must not lose its connection for that.
     Certificates,
     /// The leader: a question for the sender of the outbox.
     Outbox(OutboxQuestion),
@@ -560,8 +560,8 @@ pub enum PeerResponse {
         /// How the members' clocks compare.
         compared: ClockComparison,
     },
-    /// To `Certificates`.
-    Certificates(Vec<CertificateWarning>),
+    #[doc(hidden)]
+    Certificates(hostd_protocol::codec::Retired),
     /// To `Outbox`.
     Outbox(OutboxAnswer),
     /// To `Issuers`.

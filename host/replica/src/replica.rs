@@ -15,9 +15,8 @@ use futures_util::future::BoxFuture;
 use hostd_machine::{ChangedKeys, OutboxVersion, Plugin, QueryTime, Views};
 use hostd_protocol::traces::{TraceQuery, Traces};
 use hostd_protocol::{
-    CertificateWarning, ClockComparison, ClockInfo, ClusterStatus, Command, EnrollRequest,
-    Enrolled, Failure, Health, Member, MemberChange, NodeId, NodeStatus, Outcome, RaftInfo, TimeNs,
-    Watch,
+    ClockComparison, ClockInfo, ClusterStatus, Command, EnrollRequest, Enrolled, Failure, Health,
+    Member, MemberChange, NodeId, NodeStatus, Outcome, RaftInfo, TimeNs, Watch,
     backup::{BackupStatus, MemberBackup},
     erasure::Erasure,
     plugin_logs::{Logs, LogsQuery},
@@ -487,19 +486,6 @@ impl Replica {
     #[inline(never)]
     pub fn cluster_status(&self) -> BoxFuture<'_, ClusterStatus> {
         Box::pin(async { ClusterStatus::new(self.inner.status.reports().await, &self.clocks()) })
-    }
-
-    /// What older clients get of the warnings of these members. Those without any are missing, and so are those that do not
-    /// answer.
-    pub async fn certificate_warnings(
-        &self,
-        nodes: &[NodeId],
-    ) -> BTreeMap<NodeId, Vec<CertificateWarning>> {
-        let mut all = crate::compat::ask_certificates(&self.inner.cluster, nodes).await;
-        let own = self.inner.status.own_report();
-        all.insert(own.node.id, crate::compat::certificates(&own));
-        all.retain(|id, warnings| nodes.contains(id) && !warnings.is_empty());
-        all
     }
 
     /// Asks this function for the warnings of this node's program, from now on. A second call has no effect.

@@ -116,7 +116,7 @@ pub(crate) async fn run(global: &Global, command: Command) -> Result<(), Exit> {
     Ok(())
 }
 
-/// The schemas of the plugins that new rules may reach. A cluster before version 12 has none.
+/// The schemas of the plugins that new rules may reach.
 async fn schemas(client: &Client, added: &BTreeSet<Rule>) -> Vec<Schema> {
     let mut schemas = Vec::new();
     if added.iter().any(|rule| rule.grant.path().is_some()) {

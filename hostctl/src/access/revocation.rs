@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use hostd_client::Client;
 use hostd_pki::{CertificateInfo, certificate_file};
 use hostd_protocol::PolicyChange;
-use hostd_protocol::operation::CERTIFICATES;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -18,7 +17,6 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Revokes all certificates of a client that were issued until now.
 pub(crate) async fn revoke(global: &Global, client: &Client, name: &str) -> Result<(), Exit> {
-    check_cluster_version(client).await?;
     let change = PolicyChange::RevokeCertificates {
         name: name.to_owned(),
     };
@@ -55,14 +53,12 @@ pub(crate) async fn revoke(global: &Global, client: &Client, name: &str) -> Resu
 
 /// Accepts the revoked certificates of a client again.
 pub(crate) async fn accept(_: &Global, client: &Client, name: String) -> Result<(), Exit> {
-    check_cluster_version(client).await?;
     let change = PolicyChange::AcceptCertificates { name };
     Ok(client.change_policy(change).await.map(drop)?)
 }
 
 /// Lists the clients whose certificates were revoked.
 pub(crate) async fn list(global: &Global, client: &Client, (): ()) -> Result<(), Exit> {
-    check_cluster_version(client).await?;
     let revoked = client.revoked().await?;
     if global.output == Format::Json {
         let rows = revoked.iter().map(|(name, until)| row(name, *until));
@@ -72,16 +68,6 @@ pub(crate) async fn list(global: &Global, client: &Client, (): ()) -> Result<(),
         .into_iter()
         .map(|(name, until)| vec![name, date(until)]);
     Ok(output::table(&["CLIENT", "ISSUED UNTIL"], rows.collect())?)
-}
-
-/// Refuses to ask a cluster in which a node runs an older hostd: that node would end the connection without an answer.
-async fn check_cluster_version(client: &Client) -> Result<(), Exit> {
-    let nodes = client.status().await?;
-    let mut engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-    if engines.any(|engine| engine.rules >= CERTIFICATES.version) {
-        return Ok(());
-    }
-    Err(Exit::Call(CERTIFICATES.unsupported().into()))
 }
 
 /// Waits until a certificate that is issued here counts as later than the revoked ones.

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use crate::args::{Format, Global};
 use crate::call::advice;
-use crate::connect::schemas;
 use crate::exit::Exit;
 use crate::output::{self, Page};
 
@@ -44,8 +43,7 @@ pub(crate) async fn run(
                 .iter()
                 .any(|command| is_named((plugin, command), name))
             {
-                // An older cluster has no schemas, and its access rules use none.
-                declared.extend(schemas::fetch(client, &plugin.name, Consistency::Stale).await);
+                declared.extend(client.schema(&plugin.name, Consistency::Stale).await);
             }
         }
     }

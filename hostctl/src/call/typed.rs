@@ -4,13 +4,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hostd_client::{CallOptions, Client};
 use hostd_protocol::past::Moment;
-use hostd_protocol::{
-    CallError, CommandDescription, Failure, FailureCode, PluginDescription, Reply, database, text,
-};
+use hostd_protocol::{CallError, CommandDescription, PluginDescription, Reply, database, text};
 use hostd_schema::{Dates, Schema, Type};
 use serde_json::Value;
 
-use crate::connect::schemas;
 use crate::exit::Exit;
 
 /// A command with its plugin's schema.
@@ -31,19 +28,14 @@ impl Declared {
         let Some((plugin, description)) = find(&client.commands().await?, command, options) else {
             return Ok(None);
         };
-        if schemas::are_supported(client).await? != Some(false)
-            && let (schema, Some(correction)) = client
-                .schema_with_correction(&plugin, options.consistency)
-                .await?
-        {
-            return Ok(Some(Self {
-                description,
-                schema,
-                dates: Dates(correction),
-            }));
-        }
-        let message = "--typed needs hostd 0.4.0 or later: upgrade the nodes, or leave it out";
-        Err(Failure::new(FailureCode::Unsupported, message).into())
+        let (schema, correction) = client
+            .schema_with_correction(&plugin, options.consistency)
+            .await?;
+        Ok(Some(Self {
+            description,
+            schema,
+            dates: Dates(correction),
+        }))
     }
 
     /// As [`Declared::fetch`], at a moment of the past.
@@ -162,7 +154,7 @@ pub(crate) async fn decode_json(
     let Some((plugin, description)) = find(&plugins, command, options) else {
         return Ok(());
     };
-    let Ok(schema) = schemas::fetch(client, &plugin, options.consistency).await else {
+    let Ok(schema) = client.schema(&plugin, options.consistency).await else {
         return Ok(());
     };
     decode(&description, &schema, arguments)

@@ -1,14 +1,10 @@
 //! `hostctl status`: one row for each member of the cluster, and what is wrong with it.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::cluster_version::{
-    VERSION_BACKUP, VERSION_ERASURE, VERSION_FAILED_TIMERS, VERSION_OUTBOX,
-};
 use hostd_protocol::json::of_status;
-use hostd_protocol::operation::JOBS;
 use hostd_protocol::{
     ClusterStatus, EngineIdentity, Failure, FailureCode, Health, MemberStatus, NodeStatus, Role,
     show_apart,
@@ -94,41 +90,26 @@ pub(crate) struct Status {
 pub(crate) async fn run(global: &Global, client: &Client, status: Status) -> Result<(), Exit> {
     let cluster = client.cluster_status().await?;
     let rows: Vec<_> = cluster.members.iter().map(|it| it.node.clone()).collect();
-    // Nodes of an older hostd do not know the other requests. The status is also useful if these fail.
-    let engines = rows.iter().filter_map(|row| row.engine.as_ref());
-    let cluster_version = engines.map(|engine| engine.rules).max().unwrap_or(0);
-    let mut warnings = Vec::new();
-    if cluster_version >= VERSION_FAILED_TIMERS {
-        let failed = client.failed_timer_counts().await.unwrap_or_default();
-        warnings.extend(timer::warnings(&failed));
-    }
-    if cluster_version >= JOBS.version {
-        let backoffs = client.backoffs().await.unwrap_or_default();
-        warnings.extend(backoffs.iter().map(timer::backoff_warning));
-    }
+    // The status is also useful if the other requests fail.
+    let failed = client.failed_timer_counts().await.unwrap_or_default();
+    let mut warnings = Vec::from_iter(timer::warnings(&failed));
+    let backoffs = client.backoffs().await.unwrap_or_default();
+    warnings.extend(backoffs.iter().map(timer::backoff_warning));
     // These requests need the newest state, so they would wait for a slow command.
     let is_held_up = cluster.members.iter().any(|it| it.slow_command.is_some());
     if global.output == Format::Text && !is_held_up && rows.iter().any(|row| row.leader) {
-        if cluster_version >= VERSION_OUTBOX
-            && let Ok(Ok(endpoints)) = timeout(WARNINGS_TIMEOUT, client.endpoints()).await
-        {
+        if let Ok(Ok(endpoints)) = timeout(WARNINGS_TIMEOUT, client.endpoints()).await {
             warnings.extend(outbox::warnings(&endpoints));
         }
-        if cluster_version >= VERSION_BACKUP
-            && let Ok(Ok(members)) = timeout(WARNINGS_TIMEOUT, client.backup_status()).await
-        {
+        if let Ok(Ok(members)) = timeout(WARNINGS_TIMEOUT, client.backup_status()).await {
             warnings.extend(backup::warning(&members));
         }
     }
-    let mut erased = None;
-    if cluster_version >= VERSION_ERASURE {
-        erased = client.erasure_status().await.unwrap_or_default();
-    }
+    let erased = client.erasure_status().await.unwrap_or_default();
     warnings.extend(erased.iter().flat_map(erasure::lines));
     match global.output {
         Format::Json => {
-            let now = humantime::format_rfc3339_seconds(SystemTime::now());
-            let shown = of_status(&cluster, &now.to_string());
+            let shown = of_status(&cluster);
             match &erased {
                 Some(erased) => output::json(&erasure::added_to(&shown, erased))?,
                 None => output::json(&shown)?,

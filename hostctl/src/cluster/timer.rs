@@ -178,7 +178,6 @@ async fn list(
     }
     if global.output == Format::Text {
         let wanted = query.plugin.as_deref().map(|it| database::split(it).0);
-        // An older cluster has none.
         for backoff in client.backoffs().await.unwrap_or_default() {
             if wanted.is_none_or(|it| it.eq_ignore_ascii_case(&backoff.plugin)) {
                 output::note(&backoff_warning(&backoff));

@@ -14,7 +14,7 @@ use hostd_schema::{Dates, ForeignKey, Index, OnDelete, Schema, Type, parse_durat
 use serde_json::{Value, json};
 
 use crate::args::{Format, Global, Read};
-use crate::connect::{self, schemas};
+use crate::connect;
 use crate::exit::Exit;
 use crate::output::{self, Page, Table};
 use crate::past::{self, At};
@@ -114,7 +114,9 @@ pub(crate) async fn run(global: &Global, arguments: Arguments) -> Result<(), Exi
         return past::with(global, source, then).await;
     }
     let now = async |client: &Client| {
-        let schema = schemas::fetch(client, &selection.plugin, selection.read.into()).await?;
+        let schema = client
+            .schema(&selection.plugin, selection.read.into())
+            .await?;
         let is_list = selection.table.is_none() && !schema.tables.is_empty();
         if is_list && matches!(selection.read, Read::Linearizable) {
             let sizes = sizes(client, &selection.plugin).await?;
@@ -257,7 +259,7 @@ async fn read(
     }
 }
 
-/// Empty for a client that is no admin, and in an older cluster.
+/// Empty for a client that is no admin.
 async fn sizes(client: &Client, plugin: &str) -> Result<Vec<TableSize>, Exit> {
     let mut is_first = true;
     loop {
@@ -268,7 +270,7 @@ async fn sizes(client: &Client, plugin: &str) -> Result<Vec<TableSize>, Exit> {
                 output::note("the node counts the rows, which it does once after its start");
             }
             Ok(_) => {}
-            Err(error) if matches!(error.code(), "permission_denied" | "unsupported") => {
+            Err(error) if error.code() == "permission_denied" => {
                 return Ok(Vec::new());
             }
             Err(error) => return Err(error.into()),

@@ -82,7 +82,6 @@ impl Deploy {
         app: &App,
         built: &Built,
     ) -> Result<(), Exit> {
-        site::check_cluster(client, app).await?;
         let review = Review::of(global, client, (app, built), self.consent).await?;
         let target = Target::of(app);
         let (plan, page) = (&review.plan, print::page(target, &review));

@@ -164,15 +164,15 @@ impl Checked {
         let trial = async |client: &Client| {
             let _progress = Progress::start(&format!("a node tries the upgrade of {name}"));
             Ok(client
-                .trial(component.to_vec(), 0, consent.options_with_tables())
+                .dry_run_report(component.to_vec(), 0, consent.options_with_tables())
                 .await)
         };
         match connect::with(&global.with_timeout(TRIAL_TIMEOUT), trial).await? {
             Ok(trial) => {
-                self.migration = trial.run.report;
+                self.migration = trial.migration;
                 // Sample rows would put the data of users into the logs of CI.
                 self.migration.iter_mut().for_each(|it| it.samples.clear());
-                self.refusal = trial.run.calls.err().map(|it| it.message);
+                self.refusal = trial.refusal.map(|it| it.message);
                 Ok(None)
             }
             Err(error) => Ok(Some(format!(

@@ -8,8 +8,7 @@ use std::process::{Command, Stdio};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hostd_client::Client;
-use hostd_protocol::cluster_version::VERSION_STRICT;
-use hostd_protocol::site::{Content, Digest, File, PIECE_BYTES, Rules, Site, check_size};
+use hostd_protocol::site::{Content, Digest, File, PIECE_BYTES, Site, check_size};
 use hostd_protocol::text::show_size;
 use unicode_normalization::UnicodeNormalization as _;
 
@@ -131,22 +130,6 @@ fn check(site: &Site) -> Result<(), String> {
         }
     }
     site.check()
-}
-
-/// Refuses rules that a node of the cluster could ignore.
-pub(super) async fn check_cluster(client: &Client, app: &hostd_app::App) -> Result<(), Exit> {
-    let Some(site) = app.site.as_ref().filter(|it| it.rules != Rules::default()) else {
-        return Ok(());
-    };
-    let nodes = client.status().await?;
-    let mut engines = nodes.iter().filter_map(|node| node.engine.as_ref());
-    if engines.any(|engine| engine.rules >= VERSION_STRICT) {
-        return Ok(());
-    }
-    let problem = format!(
-        "`fallback`, `redirects`, `headers` and `types` need cluster version {VERSION_STRICT}; upgrade all nodes first"
-    );
-    Err(Exit::invalid(site.place.error(problem).to_string()))
 }
 
 /// Standard output is for the plan, so the command writes to standard error.

@@ -13,7 +13,7 @@ use hostd_protocol::{
 use serde_json::json;
 
 use super::check::Report;
-use super::compatibility::{Compatibility, Consent, note_unsupported};
+use super::compatibility::{Compatibility, Consent};
 use super::{dry_run, find, limits, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
@@ -217,7 +217,7 @@ pub(super) async fn activate(
     // A kept version stays. If this fails, the upload is deleted once it is too old.
     let discard = || client.change_plugins(PluginChange::Discard { digest });
     let checked = if how.replace {
-        Compatibility::of(client, Candidate::Stored(digest)).await?
+        Some(Compatibility::of(client, Candidate::Stored(digest)).await?)
     } else {
         check_install(client, digest).await?
     };
@@ -236,13 +236,6 @@ pub(super) async fn activate(
     options.reverts = how.reverts;
     // The verdict above has decided that.
     options.allow_breaking = true;
-    if options.check_renames {
-        // An older cluster takes no options, and nobody has asked for this one.
-        let engine = client.node_status().await?.engine;
-        options.check_renames = engine.is_some_and(|engine| {
-            engine.rules >= hostd_protocol::cluster_version::VERSION_ACCOUNTING
-        });
-    }
     let kept = client.kept_rows().await.unwrap_or_default();
     let fuel = limits::raised_fuel(client).await;
     let progress = Progress::start("the nodes compile the plugin");
@@ -255,16 +248,14 @@ pub(super) async fn activate(
         let _ = discard().await;
     }
     let mut activation = activated?;
-    match &checked {
-        Some(checked) if activation.result != "unchanged" => {
-            if global.output == Format::Text {
-                // Scripts read the result from standard output.
-                checked.page(false).note();
-            }
-            checked.note_unchecked();
+    if let Some(checked) = &checked
+        && activation.result != "unchanged"
+    {
+        if global.output == Format::Text {
+            // Scripts read the result from standard output.
+            checked.page(false).note();
         }
-        None if how.replace => note_unsupported(),
-        _ => {}
+        checked.note_unchecked();
     }
     let (checked, format, mut migration) = (checked.as_ref(), global.output, None);
     if activation.result == "migrating" && !how.no_wait {
@@ -314,7 +305,10 @@ async fn check_install(client: &Client, digest: [u8; 32]) -> Result<Option<Compa
     let (mut running, _) = client.plugins().await?;
     running.retain(|plugin| plugin.digest.is_some());
     let checked = Compatibility::of(client, Candidate::Stored(digest)).await?;
-    Ok(checked.filter(|checked| running.iter().all(|plugin| plugin.name != checked.0.plugin)))
+    Ok(
+        Some(checked)
+            .filter(|checked| running.iter().all(|plugin| plugin.name != checked.0.plugin)),
+    )
 }
 
 /// Waits for the end of a migration.
@@ -323,10 +317,6 @@ pub(crate) async fn follow(
     activation: &Activated,
     digest: [u8; 32],
 ) -> Result<(), Exit> {
-    let awaits = client.migration_awaits_verdict(&activation.plugin).await;
-    if awaits.is_err_and(|error| error.code() == "unsupported") {
-        output::note("this cluster is too old to check invariants on a migration's result");
-    }
     let progress = Progress::start("migrating");
     let to = hex(&digest);
     // The plugin's later counts include the index entries that the migration has written.
@@ -336,7 +326,6 @@ pub(crate) async fn follow(
         if let Some(migration) = &plugin.migration {
             let done = migration.keys;
             let all = done.max(*keys_at_start.get_or_insert(plugin.keys));
-            // An older cluster has no such phase.
             progress.set(&match client.migration_awaits_verdict(&plugin.name).await {
                 Ok(true) => format!("checking the invariants on {done} migrated keys"),
                 _ => format!("migrating: {done} of at most {all} keys"),

@@ -5,18 +5,13 @@ use hostd_protocol::{CallError, Consistency, PluginInfo};
 use hostd_schema::{Missed, Route, Schedule, Schema};
 use serde_json::{Value, json};
 
-use crate::connect::schemas;
-
-/// The schemas of the plugins that run; none if the nodes are too old to have schemas.
+/// The schemas of the plugins that run.
 pub(super) async fn schemas_of(
     client: &Client,
     plugins: &[PluginInfo],
     consistency: Consistency,
 ) -> Result<Vec<Schema>, CallError> {
     let mut all = Vec::new();
-    if schemas::are_supported(client).await? != Some(true) {
-        return Ok(all);
-    }
     for plugin in plugins.iter().filter(|plugin| plugin.digest.is_some()) {
         match client.schema(&plugin.name, consistency).await {
             Ok(schema) => all.push(schema),

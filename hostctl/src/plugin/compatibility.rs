@@ -5,7 +5,6 @@ use hostd_protocol::{Candidate, RejectionCode, UpgradeCheck};
 use hostd_schema::{Finding, Report, Severity};
 use serde_json::{Value, json};
 
-use crate::connect::schemas;
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
@@ -63,14 +62,11 @@ impl Consent {
 pub(crate) struct Compatibility(pub(crate) UpgradeCheck<Report>);
 
 impl Compatibility {
-    /// Checks a version. Returns `None` if the nodes are too old for that.
-    pub(super) async fn of(client: &Client, candidate: Candidate) -> Result<Option<Self>, Exit> {
-        if schemas::are_supported(client).await? == Some(false) {
-            return Ok(None);
-        }
+    /// Checks a version.
+    pub(super) async fn of(client: &Client, candidate: Candidate) -> Result<Self, Exit> {
         let progress = Progress::start("the nodes compile the plugin");
         let check = client.check_upgrade(candidate, |report| progress.set(report));
-        Ok(Some(Self(check.await?)))
+        Ok(Self(check.await?))
     }
 
     /// Whether the cluster itself refuses the version.
@@ -181,11 +177,6 @@ pub(crate) fn page(report: &Report, with_unchecked: bool) -> Page {
         page.line("");
     }
     page
-}
-
-/// Says that there was no check.
-pub(super) fn note_unsupported() {
-    output::note("note: not checked for compatibility, because a node runs an older hostd");
 }
 
 #[cfg(test)]

@@ -157,7 +157,7 @@ fn outcome_words(outcomes: [Option<&Outcome>; 2]) -> [String; 2] {
 /// The values that the versions wrote; empty for a version that wrote none.
 fn value_words(write: &WriteDifference, is_row: bool) -> [String; 2] {
     let values = [&write.present, &write.candidate].map(value_of);
-    // Older nodes send the bytes of timers and jobs.
+    // A plugin's own key can begin like that of a job or a login.
     let is_text = |it: &&[u8]| str::from_utf8(it).is_ok_and(|it| !it.contains(char::is_control));
     let key = &write.key;
     let is_described = write.timer || key.starts_with(b"job:") || key.starts_with(b"login:");

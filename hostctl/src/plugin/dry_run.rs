@@ -11,54 +11,38 @@ use hostd_protocol::{Candidate, DryRun};
 use hostd_replay::Covered;
 use serde_json::{Value, json};
 
-use super::compatibility::{Compatibility, Consent, note_unsupported};
+use super::compatibility::{Compatibility, Consent};
 use super::differences::{add_difference, difference_json};
 use super::{coverage, ownership, report};
 use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::output::progress::Progress;
 use crate::output::{self, Page};
-use crate::{compat, connect, past};
+use crate::{connect, past};
 
 /// The node migrates all rows before it answers.
 const REPLAY_TIMEOUT_MIN: Duration = Duration::from_hours(1);
 
-/// Nodes that support this cluster version also compare converted rows, events and logins, and check ownership.
-const VERSION_FULL_COMPARISON: u32 = 15;
-
 /// The omission of the calls that an earlier version ran. It fails a dry run only if no call remains.
 const EARLIER_CALLS: &str = "earlier calls";
 
-/// What a dry run has found. Older nodes report only some parts.
+/// What a dry run has found.
 struct Findings<'a> {
-    checked: Option<&'a Compatibility>,
+    checked: &'a Compatibility,
     report: &'a DryRunReport,
-    /// Whether the report has groups, invariants and the commands that were never replayed.
-    has_coverage: bool,
     /// `None` if a node has replayed its log.
     covered: Option<&'a Covered>,
-    /// Whether the node is older than [`VERSION_FULL_COMPARISON`].
-    is_old: bool,
-    /// Whether the new version has ownership checks, which such a node ignores.
-    has_ignored_checks: bool,
 }
 
 impl Findings<'_> {
-    /// What was not compared, also if the node cannot say so.
-    fn omissions(&self, run: &DryRun) -> Vec<Omission> {
+    /// What was not compared.
+    fn omissions(&self) -> Vec<Omission> {
         let mut all = self.report.omissions.clone();
         let mut add = |what: &str, calls, reason: &str| {
             if all.iter().all(|it| it.what != what) {
                 all.push(Omission::new(what, calls, reason));
             }
         };
-        if self.is_old && !run.same_layout && run.calls > 0 {
-            add(
-                "rows",
-                run.calls,
-                "this node is too old to convert them; use --since",
-            );
-        }
         if self.covered.is_some_and(|it| it.has_holes) {
             add("calls", 0, "the archive lacks a part of the period");
         }
@@ -90,52 +74,21 @@ pub(super) async fn run(
     let candidate = Candidate::Component(component.clone());
     let check = async |client: &Client| Compatibility::of(client, candidate).await;
     let checked = connect::with(global, check).await?;
-    if let Some(checked) = &checked {
-        print_changes(global.output, checked, consent)?;
-    }
-    let options = consent.options(checked.as_ref());
+    print_changes(global.output, &checked, consent)?;
+    let options = consent.options(Some(&checked));
     let replay = async |client: &Client| {
         let _progress = Progress::start(
             "a node tries the upgrade, and repeats the last calls on both versions",
         );
-        match client
-            .dry_run_report(component.clone(), last, options)
-            .await
-        {
-            Err(error) if error.code() == "unsupported" => Ok((
-                compat::dry_run(client, &component, last, options).await?,
-                false,
-            )),
-            report => Ok((report?, true)),
-        }
+        Ok(client.dry_run_report(component, last, options).await?)
     };
-    let ask = async |client: &Client| {
-        let supported = client.node_status().await?.honours;
-        let is_old = supported
-            .iter()
-            .all(|it| it.rules < VERSION_FULL_COMPARISON);
-        let found: Result<_, Exit> = replay(client).await;
-        Ok((found?, is_old))
-    };
-    let ((report, has_coverage), is_old) =
-        connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), ask).await?;
+    let report = connect::with(&global.with_timeout(REPLAY_TIMEOUT_MIN), replay).await?;
     let findings = Findings {
-        checked: checked.as_ref(),
+        checked: &checked,
         report: &report,
-        has_coverage,
         covered: None,
-        is_old,
-        has_ignored_checks: is_old && may_have_checks(&component),
     };
     conclude(global.output, &findings, consent)
-}
-
-/// Whether a component has ownership checks, or cannot be asked for them here.
-fn may_have_checks(component: &[u8]) -> bool {
-    let compiled = hostd_machine::Engine::new()
-        .ok()
-        .and_then(|it| it.try_compile(component).ok());
-    compiled.is_none_or(|it| !it.ownership().is_empty())
 }
 
 /// Repeats the archived calls from a moment on, in this process.
@@ -153,12 +106,9 @@ pub(super) async fn since(
     let checked = Compatibility(found.check);
     print_changes(global.output, &checked, consent)?;
     let findings = Findings {
-        checked: Some(&checked),
+        checked: &checked,
         report: &found.report,
-        has_coverage: true,
         covered: Some(&found.covered),
-        is_old: false,
-        has_ignored_checks: false,
     };
     conclude(global.output, &findings, consent)
 }
@@ -189,9 +139,9 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
         }
         output::json(&object)
     };
-    match (&found.migration, checked, format) {
-        (Some(migration), _, Format::Text) => report::page(migration).print()?,
-        (Some(_), Some(checked), Format::Json) if found.refusal.is_some() => {
+    match (&found.migration, format) {
+        (Some(migration), Format::Text) => report::page(migration).print()?,
+        (Some(_), Format::Json) if found.refusal.is_some() => {
             print_json(checked.refused_json())?;
         }
         _ => {}
@@ -200,16 +150,12 @@ fn conclude(format: Format, findings: &Findings<'_>, consent: Consent) -> Result
         return Err(Exit::Call(refusal.clone().into()));
     }
     let run = &found.calls;
-    let tables = checked.map_or(&[][..], |checked| &checked.0.tables);
+    let tables = &checked.0.tables;
     match format {
         Format::Json => print_json(object(run, findings, tables))?,
         Format::Text => page(run, findings, tables).print()?,
     }
-    match checked {
-        Some(checked) => checked.verdict(consent, None)?,
-        None if run.differing == 0 => note_unsupported(),
-        None => {}
-    }
+    checked.verdict(consent, None)?;
     verdict(run, findings)
 }
 
@@ -256,7 +202,7 @@ fn verdict(run: &DryRun, findings: &Findings<'_>) -> Result<(), Exit> {
         invariants(Verdict::Unknown, false)
             .map(|it| format!("the invariant {it} could not be checked")),
     );
-    for omission in findings.omissions(run) {
+    for omission in findings.omissions() {
         let text = match &*omission.what {
             "rows" => format!(
                 "the rows that {version} writes were not compared; check them with invariants and scripts"
@@ -275,12 +221,6 @@ fn verdict(run: &DryRun, findings: &Findings<'_>) -> Result<(), Exit> {
         add(Exit::Incomplete, Some(text));
     }
     add(Exit::Incomplete, unchecked);
-    let is_ignored = findings.has_ignored_checks && run.calls > 0;
-    add(
-        Exit::Incomplete,
-        is_ignored
-            .then(|| "ownership was not checked, because this node is too old; use --since".into()),
-    );
     let (kinds, texts): (Vec<_>, Vec<_>) = problems.into_iter().unzip();
     kinds
         .first()
@@ -318,7 +258,7 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     for note in findings.covered.iter().flat_map(|it| &it.notes) {
         page.wrapped("note: ", note);
     }
-    let omissions = findings.omissions(run);
+    let omissions = findings.omissions();
     if *calls == 0 {
         coverage::add_omissions(&mut page, &omissions);
         return page;
@@ -339,15 +279,13 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
         );
         page.line(&format!("and {} more{hint}", run.differing - shown));
     }
-    if findings.has_coverage {
-        if run.differing > 0 || findings.covered.is_some() {
-            coverage::add_groups(&mut page, &findings.report.groups);
-        }
-        if let Some(breaches) = &findings.report.ownership {
-            ownership::add_summary(&mut page, breaches, true);
-        }
-        coverage::add_never_replayed(&mut page, findings.report);
+    if run.differing > 0 || findings.covered.is_some() {
+        coverage::add_groups(&mut page, &findings.report.groups);
     }
+    if let Some(breaches) = &findings.report.ownership {
+        ownership::add_summary(&mut page, breaches, true);
+    }
+    coverage::add_never_replayed(&mut page, findings.report);
     page.line(&format!(
         "fuel: {} with {present}, {} with {candidate}{}",
         run.fuel_present,
@@ -356,9 +294,7 @@ fn page(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Page {
     ));
     coverage::add_omissions(&mut page, &omissions);
     if run.differing == 0 && omissions.iter().all(|it| it.what == EARLIER_CALLS) {
-        page.line(if findings.is_old {
-            "no differences in replies, writes and requests; this node is too old to compare events and logins, or to check ownership"
-        } else if omissions.is_empty() {
+        page.line(if omissions.is_empty() {
             "no differences"
         } else {
             "no differences in the calls since the last upgrade"
@@ -393,18 +329,13 @@ fn object(run: &DryRun, findings: &Findings<'_>, tables: &[String]) -> Value {
         "differing": run.differing,
         "fuel": { "present": run.fuel_present, "candidate": run.fuel_candidate },
         "differences": differences.collect::<Vec<_>>(),
-        "not_compared": findings.omissions(run).iter().map(coverage::omission_json).collect::<Value>(),
-        "findings": findings.checked.map(Compatibility::to_json),
+        "not_compared": findings.omissions().iter().map(coverage::omission_json).collect::<Value>(),
+        "findings": findings.checked.to_json(),
     });
-    if findings.has_coverage {
-        coverage::add_json(&mut object, findings.report);
-    }
+    coverage::add_json(&mut object, findings.report);
     if let Some(breaches) = &findings.report.ownership {
         object["ownership"] = ownership::summary_json(breaches);
         object["ownership"]["shared"] = breaches.shared.into();
-    }
-    if findings.is_old {
-        object["unsupported"] = json!(["events", "logins", "ownership"]);
     }
     if let Some(covered) = findings.covered {
         object["covered"] = coverage::covered_json(covered);

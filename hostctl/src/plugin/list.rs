@@ -13,7 +13,7 @@ pub(super) async fn run(global: &Global, client: &Client, (): ()) -> Result<(), 
     let (plugins, _) = client.plugins().await?;
     let mut keeps = Vec::new();
     for plugin in &plugins {
-        // A removed plugin has no answer, nor has a node of hostd 0.2.
+        // A removed plugin has no answer.
         keeps.push(client.keeps_memory(&plugin.name).await.ok());
     }
     let plugins = plugins.iter().zip(keeps);

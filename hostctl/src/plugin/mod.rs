@@ -141,7 +141,7 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
     }
 }
 
-/// The shortest deadline for changes of plugins. Nodes of hostd 0.2.0 and before report no progress while they compile.
+/// The shortest deadline for changes of plugins.
 pub(crate) const TIMEOUT_MIN: Duration = Duration::from_mins(1);
 
 /// Bytes of a plugin's file. A component may have less; this leaves room for debug information, which is removed.

@@ -11,7 +11,6 @@ use serde_json::json;
 use super::calls::schemas_of;
 use super::compatibility;
 use crate::args::{Format, Global};
-use crate::connect::schemas;
 use crate::exit::Exit;
 use crate::output::{self, counted};
 
@@ -109,11 +108,8 @@ pub(super) fn kept(plugin: &PluginInfo) -> String {
     format!("{name} is removed, and its data are kept; {way_back}")
 }
 
-/// What the removal means for other plugins and for the outbox. Older nodes have neither calls nor an outbox.
+/// What the removal means for other plugins and for the outbox.
 async fn check(client: &Client, plugins: &[PluginInfo], name: &str) -> Result<Report, CallError> {
-    if schemas::are_supported(client).await? != Some(true) {
-        return Ok(Report::default());
-    }
     let schemas = schemas_of(client, plugins, Consistency::Linearizable).await?;
     let mut report = Report::of_removal(&Vec::from_iter(&schemas), name);
     check_outbox(client, name, &mut report).await?;

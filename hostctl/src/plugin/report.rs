@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::output::{Page, Table};
 
-/// The report of a plugin's last migration. An older cluster has none, and it is never the reason for a command to fail.
+/// The report of a plugin's last migration. It is never the reason for a command to fail.
 pub(crate) async fn fetch(client: &Client, plugin: &str) -> Option<MigrationReport> {
     client.migration_report(plugin).await.ok()?
 }

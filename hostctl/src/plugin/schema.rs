@@ -7,7 +7,7 @@ use hostd_protocol::{Consistency, text};
 
 use super::check::Report;
 use crate::args::{Format, Global};
-use crate::connect::{self, schemas};
+use crate::connect;
 use crate::exit::Exit;
 use crate::files::STANDARD_INPUT;
 use crate::{output, run_here};
@@ -38,7 +38,7 @@ pub(super) fn run(global: &Global, schema: Schema) -> Result<(), Exit> {
 pub(crate) fn load(global: &Global, plugin: &Path) -> Result<hostd_schema::Schema, Exit> {
     match plugin.to_str().filter(|text| !text.contains(['/', '.'])) {
         Some(name) => run_here(connect::with(global, async |client| {
-            Ok(schemas::fetch(client, name, Consistency::Linearizable).await?)
+            Ok(client.schema(name, Consistency::Linearizable).await?)
         })),
         None => of_file(plugin),
     }

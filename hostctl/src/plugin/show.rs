@@ -22,7 +22,6 @@ pub(super) async fn run(global: &Global, client: &Client, show: Show) -> Result<
     let schemas = schemas_of(client, &plugins, Consistency::Stale).await;
     let relations = Relations::of(&show.name, &schemas.unwrap_or_default());
     let plugin = among(plugins, &show.name)?;
-    // An older cluster keeps none.
     let counts = match plugin.timers {
         0 => None,
         _ => client.failed_timer_counts().await.ok(),

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use hostd_client::Client;
-use hostd_protocol::cluster_version::VERSION_STEPS;
 use hostd_protocol::deploy::{Action, Item};
 use hostd_protocol::rollback::Subject;
 use hostd_protocol::{PluginChange, PluginInfo, hex};
@@ -83,11 +82,10 @@ pub(super) async fn rollback(
     let mut kept = plugin.versions.iter();
     let is_older =
         kept.any(|it| it.digest == hex(&target) && it.state_version < plugin.state_version);
-    let engine = client.node_status().await?.engine;
     let how = Activation {
         replace: true,
         no_wait: false,
-        reverts: engine.is_some_and(|it| it.rules >= VERSION_STEPS),
+        reverts: true,
         consent: rollback.consent,
         foreign_state: (is_older && plugin.keys > 0).then_some(plugin.state_version),
     };

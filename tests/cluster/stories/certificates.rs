@@ -633,8 +633,8 @@ fn the_status_names_an_authority_that_ends_soon() {
             "{told}"
         );
         let told = cluster.hostctl().json(&["status"])?;
-        let certificate = &told[0]["certificates"][0]["certificate"];
-        ensure!(certificate == "authority", "{told}");
+        let kind = &told[0]["warnings"][0]["kind"];
+        ensure!(kind == "authority_certificate", "{told}");
         Ok(())
     });
 }

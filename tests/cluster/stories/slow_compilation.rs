@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, WAIT_TIMEOUT, free_address, wait_for};
-use hostd_client::{Client, Credentials};
+use hostd_client::{Client, Credentials, UpgradeOptions};
 use hostd_machine::Engine;
 use serde_json::Value;
 
@@ -78,7 +78,11 @@ fn installs_and_dry_runs_outlast_their_timeout_and_hostctl_shows_progress() {
             let client = client.timeout(TIMEOUT).connect().await?;
             let digest = client.upload(&ticket, |_| {}).await?;
             let other = client.clone();
-            let dry_run = tokio::spawn(async move { other.dry_run(next, 1).await });
+            let dry_run = tokio::spawn(async move {
+                other
+                    .dry_run_report(next, 1, UpgradeOptions::default())
+                    .await
+            });
             let begun = Instant::now();
             let progress = |_: &str| {
                 if holds.is_some() && begun.elapsed() > TIMEOUT {
@@ -89,7 +93,7 @@ fn installs_and_dry_runs_outlast_their_timeout_and_hostctl_shows_progress() {
                 }
             };
             let activated = client.activate(digest, false, progress).await?;
-            ensure!(dry_run.await??.plugin == "chance");
+            ensure!(dry_run.await??.calls.plugin == "chance");
             Ok(activated)
         });
         drop(holds);

@@ -9,7 +9,6 @@
 
 mod archive;
 mod causes;
-pub mod compat;
 mod effects;
 mod join;
 mod replays;
@@ -148,11 +147,6 @@ impl Past {
             })
         });
         Source::new(contents, secrets, fetch)
-    }
-
-    /// `None` with `--archive`.
-    pub fn client(&self) -> Option<&Client> {
-        self.client.as_ref()
     }
 
     /// The plugins of a moment.

@@ -17,11 +17,13 @@ use hostd_gateway::{
     Authenticator, Caller, Catalogue, Gateway, Limits, Listeners, Live, Service, Settings,
 };
 use hostd_pki::CertificateAuthority;
+use hostd_protocol::backup::{Point, Target};
+use hostd_protocol::past::{Answer, LogExcerpt, LogQuery, LoggedCommand, Question, Reach};
 use hostd_protocol::{
-    Access, Call, CallError, Change, ChangeEvent, Changed, CommandDescription, EngineIdentity,
-    Failure, FailureCode, Health, LogLine, LogPage, Logged, Member, NodeId, NodeStatus, Once,
-    Outcome, PluginDescription, PluginInfo, PluginStatus, Rejection, RejectionCode, Reply, Request,
-    Response, Revision, Role, VersionInfo, Watch, WatchItem,
+    Access, Call, CallError, Change, ChangeEvent, Changed, ClockComparison, ClusterStatus,
+    CommandDescription, EngineIdentity, Failure, FailureCode, Health, LogLine, Logged, Member,
+    NodeId, NodeStatus, Once, Outcome, PluginDescription, PluginInfo, PluginStatus, Rejection,
+    RejectionCode, Reply, Request, Response, Revision, Role, VersionInfo, Watch, WatchItem,
 };
 use quinn::Endpoint;
 use tempfile::TempDir;
@@ -136,11 +138,6 @@ impl FakeNode {
         let credentials = Credentials::from_dir_node(pki.path(), id).unwrap();
         let listeners = Listeners::bind_quic(address, &credentials).unwrap();
         let endpoint = listeners.quic.clone();
-        // As the old release whose status it shows.
-        let mut tls = credentials.server_config().unwrap();
-        tls.alpn_protocols
-            .retain(|it| it != hostd_protocol::ALPN_CLIENT_3);
-        endpoint.set_server_config(Some(hostd_quic::server_config(tls)));
         let address = endpoint.local_addr().unwrap();
         let seen = Arc::new(Seen::default());
         let gateway = Gateway::serve(
@@ -387,8 +384,15 @@ impl Service for FakeService {
                 Ok(Response::Reply(Reply::Ok))
             }
             Request::Plugins => Ok(Response::Plugins(vec![self.plugin()], Box::default())),
-            Request::Log { from, count, .. } => Ok(Response::Log(self.log(from, count))),
-            other => panic!("no test asks for {other:?}"),
+            Request::ClusterStatus => {
+                let members = self.status().into_iter().map(Into::into).collect();
+                let status = ClusterStatus::new(members, &ClockComparison::default());
+                Ok(Response::ClusterStatus(status.into()))
+            }
+            Request::Past(ref question) if let Question::Log(query) = &**question => {
+                Ok(Response::Past(Box::new(Answer::Log(self.log(query)))))
+            }
+            _ => Err(Failure::new(FailureCode::Unsupported, "the fake cluster lacks this").into()),
         }
     }
 }
@@ -478,7 +482,8 @@ impl FakeService {
     }
 
     /// A log of the entries 10 to 59, each with two calls.
-    fn log(&self, from: u64, count: u32) -> LogPage {
+    /// The log has the entries 10 to 59, each with two commands.
+    fn log(&self, query: &LogQuery) -> LogExcerpt {
         let chosen = self.cluster.state().chosen.clone();
         let line = |index, offset| LogLine {
             index,
@@ -495,17 +500,31 @@ impl FakeService {
             fuel: Some(1),
         };
         let (first, last) = (10, 59);
-        let entries = u64::from(count).div_ceil(2);
-        let begin = from.max(first);
-        let end = begin.saturating_add(entries).min(last + 1);
-        LogPage {
-            first,
-            last,
-            checkpoint: 0,
-            lines: (begin..end)
-                .flat_map(|index| [line(index, 0), line(index, 1)])
-                .collect(),
-            next: (end <= last).then_some(end),
+        let begin = match query.period.since {
+            Some(Target::Before(revision)) => revision.index.max(first),
+            _ => first,
+        };
+        let lines = (begin..=last).flat_map(|index| [line(index, 0), line(index, 1)]);
+        let mut commands = Vec::from_iter(lines.map(|line| LoggedCommand {
+            lines: vec![line],
+            rows: None,
+            omitted_rows: 0,
+        }));
+        if query.is_newest {
+            commands.drain(..commands.len().saturating_sub(query.count as usize));
+        }
+        LogExcerpt {
+            reach: Reach {
+                first: Point {
+                    index: first,
+                    date: 0,
+                },
+                last,
+                is_complete: true,
+                notes: Vec::new(),
+            },
+            commands,
+            next: None,
         }
     }
 

@@ -105,11 +105,9 @@ impl<S: Service> Client<'_, S> {
         if is_unknown(call) {
             self.look_up_again(call).await?;
         }
-        let has_attempts = || self.shared.service.cluster_info().has_attempts;
         let wait_of = |call: &ResolvedCall| {
             let timeout = call.blocking()?.timeout;
-            let may_block =
-                call.is_read() || (!only_reads && (call.call.once.is_none() || has_attempts()));
+            let may_block = call.is_read() || !only_reads;
             may_block.then_some(timeout)
         };
         let mut wait = wait_of(call);
@@ -118,8 +116,7 @@ impl<S: Service> Client<'_, S> {
             wait = wait_of(call);
         }
         let result = match (wait, if_blocking) {
-            // In an older cluster, the client's retry could reach a node that does not know the request.
-            (Some(wait), IfBlocking::Announce) if has_attempts() => {
+            (Some(wait), IfBlocking::Announce) => {
                 let wait_ms = wait.map(|wait| {
                     wait.as_micros()
                         .div_ceil(1_000)

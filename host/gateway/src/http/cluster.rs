@@ -49,8 +49,7 @@ async fn status<S: Service>(
     let NodeResponse::ClusterStatus(status) = client.ask(NodeRequest::ClusterStatus).await? else {
         return Err(Refused::misunderstood());
     };
-    let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
-    Ok(answer::document(&of_status(&status.0, &now.to_string())))
+    Ok(answer::document(&of_status(&status.0)))
 }
 
 /// `GET /v1/commands`: the commands of all plugins.

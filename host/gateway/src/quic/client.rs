@@ -7,7 +7,6 @@ use quinn::Connection;
 use tokio::task::JoinSet;
 use tracing::debug;
 
-use super::compat::Protocol;
 use super::frames::Finished;
 use super::stream::{Streams, serve_stream};
 use crate::admission::ConnectionPermit;
@@ -20,11 +19,11 @@ pub(crate) async fn serve_client<S: Service>(
     connection: &Connection,
     caller: Arc<Caller>,
     permit: Arc<ConnectionPermit>,
-    protocol: Protocol,
+    is_outdated: bool,
 ) {
     let principal = &*caller.identity;
     debug!(from = %caller.from, principal, "client connected");
-    let counts = Arc::new(Streams::new(&permit, protocol));
+    let counts = Arc::new(Streams::new(&permit, is_outdated));
     let mut streams = JoinSet::new();
     let mut stop = shared.stop.clone();
     let mut stopping = false;

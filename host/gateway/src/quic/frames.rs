@@ -235,19 +235,27 @@ const LISTS_BYTES_MAX: usize = 16 << 20;
 /// The size of a request includes that of long lists.
 pub(super) fn decode_request(payload: &[u8]) -> Result<Incoming, Finished> {
     let malformed = |error: DecodeError| Finished::Broken(Close::Malformed, error.to_string());
-    if let Some(((id, request), lists)) =
-        decode_within(payload, LISTS_BYTES_MAX).map_err(malformed)?
-    {
-        return Ok(Ok((id, request, payload.len() + counted(lists))));
-    }
-    let message = format!(
-        "the lists of this request would take more than {LISTS_BYTES_MAX} bytes of memory; send fewer elements at a time"
-    );
+    let (code, message) = match decode_within(payload, LISTS_BYTES_MAX) {
+        Ok(Some(((id, request), lists))) => {
+            return Ok(Ok((id, request, payload.len() + counted(lists))));
+        }
+        Ok(None) => (
+            FailureCode::TooLarge,
+            format!(
+                "the lists of this request would take more than {LISTS_BYTES_MAX} bytes of memory; send fewer elements at a time"
+            ),
+        ),
+        Err(_) if is_retired(payload) => (FailureCode::Unsupported, RETIRED.to_owned()),
+        Err(error) => return Err(malformed(error)),
+    };
     let id = decode_prefix(payload).map_err(malformed)?;
-    Ok(Err((
-        id,
-        Failure::new(FailureCode::TooLarge, message).into(),
-    )))
+    Ok(Err((id, Failure::new(code, message).into())))
+}
+
+const RETIRED: &str = "hostd 0.8 has removed this request: use `cluster_status`, `dry_run_report` or `timers` of the client library";
+
+fn is_retired(payload: &[u8]) -> bool {
+    decode_prefix(payload).is_ok_and(|(_, start): (u64, [u8; 2])| Request::is_retired(&start))
 }
 
 /// A request up to this size is always read, because it may be a health check.

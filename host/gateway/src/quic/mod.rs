@@ -4,7 +4,6 @@
 
 mod batch;
 mod client;
-mod compat;
 mod frames;
 mod live;
 mod requests;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_pki::{Identity, issued_at};
-use hostd_protocol::ALPN_PEER;
+use hostd_protocol::{ALPN_OUTDATED_CLIENTS, ALPN_PEER};
 use hostd_quic::Close;
 use quinn::rustls::AlertDescription;
 use quinn::{Connection, ConnectionError, Endpoint, Incoming, SendStream, TransportErrorCode};
@@ -73,7 +72,7 @@ pub(crate) async fn accept<S: Service>(endpoint: Endpoint, shared: Arc<Shared<S>
 /// What the handshake shows about the other side.
 struct Greeting {
     is_peer: bool,
-    protocol: compat::Protocol,
+    is_outdated: bool,
     identity: Identity,
     /// When the certificate was issued.
     issued: u64,
@@ -134,7 +133,7 @@ fn greeting(connection: &Connection) -> Result<Greeting, String> {
     let leaf = hostd_quic::certificate(connection).ok_or("no certificate")?;
     Ok(Greeting {
         is_peer: alpn == ALPN_PEER,
-        protocol: compat::Protocol::of(&alpn),
+        is_outdated: ALPN_OUTDATED_CLIENTS.contains(&alpn.as_slice()),
         identity: Identity::from_certificate(&leaf).map_err(|error| error.to_string())?,
         issued: issued_at(&leaf).map_err(|error| error.to_string())?,
     })
@@ -160,7 +159,7 @@ async fn dispatch<S: Service>(shared: Arc<Shared<S>>, connection: Connection, gr
             let permit = shared.load.permit(from.ip(), Transport::Quic);
             let caller = Arc::new(Caller::certified(&name, greeting.issued, from));
             let is_over_limit = permit.is_over_limit();
-            let served = serve_client(&shared, &connection, caller, permit, greeting.protocol);
+            let served = serve_client(&shared, &connection, caller, permit, greeting.is_outdated);
             if !is_over_limit {
                 served.await;
             } else if timeout(VISIT_MAX, served).await.is_err() {

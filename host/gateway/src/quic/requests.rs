@@ -10,13 +10,12 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use futures_util::FutureExt as _;
-use hostd_protocol::{CallError, Failure, FailureCode, Request};
+use hostd_protocol::{CallError, Failure, FailureCode, Request, Response};
 use hostd_quic::Close;
 use quinn::{RecvStream, SendStream};
 use tokio::time::Instant;
 
 use super::batch::{Admitted, Batch};
-use super::compat::Protocol;
 use super::finish;
 use super::frames::{Finished, ResponseFrame, Stream};
 use super::running::Running;
@@ -28,7 +27,9 @@ use crate::{Mode, Service};
 /// A stream of a client.
 pub(crate) struct RequestStream<'a, S> {
     pub(crate) client: Client<'a, S>,
-    pub(crate) protocol: Protocol,
+    /// The client is older than hostd 0.7, so each of its requests is refused. Closing the connection would not do: such a
+    /// client would report a bad certificate, or retry until its timeout.
+    pub(crate) is_outdated: bool,
 }
 
 /// The output of a future of the stream.
@@ -40,7 +41,7 @@ enum Answered {
 impl<S: Service> RequestStream<'_, S> {
     /// Answers requests until the stream ends. `prefix` are its first bytes, which have been read already.
     pub(crate) async fn run(self, send: SendStream, recv: RecvStream, prefix: &[u8]) -> Finished {
-        let (client, protocol) = (&self.client, self.protocol);
+        let client = &self.client;
         let (shared, caller, permit) = (client.shared, client.caller, client.permit);
         let mut stop = shared.stop.clone();
         let mut stopping = false;
@@ -58,7 +59,7 @@ impl<S: Service> RequestStream<'_, S> {
             let answer = match admitted.request {
                 Request::Call(call) => {
                     client
-                        .call(call, Mode::Pipeline, protocol.if_blocking())
+                        .call(call, Mode::Pipeline, IfBlocking::Announce)
                         .await
                 }
                 Request::Read(call) => client.call(call, Mode::ReadOnly, IfBlocking::RunOnce).await,
@@ -66,7 +67,7 @@ impl<S: Service> RequestStream<'_, S> {
                 Request::Live(_) => Err(misplaced_live(admitted.bytes)),
                 request => {
                     let response = shared.service.handle(caller, request).await;
-                    response.map(|it| protocol.convert(it))
+                    response.map(Response::into_tagged)
                 }
             };
             drop(admitted.request_permit);
@@ -81,6 +82,9 @@ impl<S: Service> RequestStream<'_, S> {
                     stream.limit_requests();
                     while let Some(frame) = stream.poll_request(context, &mut moved)? {
                         match frame.and_then(|frame| admit(permit, frame)) {
+                            Ok(Admitted { id, .. }) | Err((id, _)) if self.is_outdated => {
+                                stream.push(&(id, Err(outdated())));
+                            }
                             Ok(admitted) if admitted.is_call() => waiting.push_back(admitted),
                             Ok(admitted) => running.push(answer(admitted).left_future()),
                             Err((id, refusal)) => stream.push(&(id, Err(refusal))),
@@ -163,6 +167,12 @@ impl<S: Service> RequestStream<'_, S> {
             }
         }
     }
+}
+
+fn outdated() -> CallError {
+    let message = "this client is older than hostd 0.7, and the node no longer serves it: upgrade hostctl, or build your program \
+                   with a newer hostd-client";
+    Failure::new(FailureCode::Unsupported, message).into()
 }
 
 /// Why the client's certificate is not accepted, if this answer says so.

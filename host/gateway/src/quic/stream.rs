@@ -11,7 +11,6 @@ use hostd_quic::{Close, FrameChunks, NoFrame};
 use quinn::{RecvStream, SendStream};
 use tokio::time::timeout;
 
-use super::compat::Protocol;
 use super::finish;
 use super::frames::{Finished, decode_request};
 use super::live::serve_live;
@@ -34,15 +33,16 @@ const OPENING_BYTES_MAX: usize = 72 << 10;
 pub(crate) struct Streams {
     permit: Arc<ConnectionPermit>,
     for_requests: AtomicUsize,
-    protocol: Protocol,
+    /// See [`RequestStream::is_outdated`].
+    is_outdated: bool,
 }
 
 impl Streams {
-    pub(crate) fn new(permit: &Arc<ConnectionPermit>, protocol: Protocol) -> Self {
+    pub(crate) fn new(permit: &Arc<ConnectionPermit>, is_outdated: bool) -> Self {
         Self {
             permit: Arc::clone(permit),
             for_requests: AtomicUsize::new(0),
-            protocol,
+            is_outdated,
         }
     }
 }
@@ -57,7 +57,7 @@ pub(crate) async fn serve_stream<S: Service>(
 ) -> Finished {
     let mut stop = shared.stop.clone();
     let opening = tokio::select! {
-        opening = open(&mut recv, &streams.permit, shared.limits.stall_timeout) => opening,
+        opening = open(&mut recv, &streams, shared.limits.stall_timeout) => opening,
         _ = stop.wait_for(|stop| *stop) => return Finished::Gone,
     };
     let client = Client {
@@ -89,7 +89,7 @@ pub(crate) async fn serve_stream<S: Service>(
             }
             let requests = RequestStream {
                 client,
-                protocol: streams.protocol,
+                is_outdated: streams.is_outdated,
             };
             Box::pin(requests.run(send, recv, &begun)).await
         }
@@ -150,7 +150,7 @@ enum Opening {
 
 async fn open(
     recv: &mut RecvStream,
-    permit: &Arc<ConnectionPermit>,
+    streams: &Streams,
     stall: Duration,
 ) -> Result<Opening, NoFrame> {
     let mut frames = FrameChunks::new(OPENING_BYTES_MAX);
@@ -160,7 +160,7 @@ async fn open(
         frame
     } else {
         // Its memory is counted: thousands of streams may each wait for the rest of a frame.
-        let Some(_held) = permit.take(OPENING_BYTES_MAX) else {
+        let Some(_held) = streams.permit.take(OPENING_BYTES_MAX) else {
             return Ok(Opening::Requests(frames.into_rest()));
         };
         match timeout(stall, frames.next(recv)).await {
@@ -174,6 +174,7 @@ async fn open(
         Err(error) => return Err(error),
     };
     let opening = match decode_request(&frame) {
+        _ if streams.is_outdated => Opening::Requests,
         Ok(Ok((id, Request::Watch(watch), _))) => return Ok(Opening::Watch(id, watch)),
         Ok(Ok((id, Request::Block { call, wait_ms }, bytes))) => {
             return Ok(Opening::Block((id, call, wait_ms), bytes));

@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::net::UdpSocket;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hostd_gateway::{Limits, Listeners};
 use hostd_pki::{CertificateAuthority, Credentials};
-use hostd_protocol::{Request, Response};
+use hostd_protocol::{Request, Response, Start, Subject, Watch};
 use hostd_quic::{Close, Ended};
 use quinn::ConnectionError;
 use quinn::rustls::ClientConfig;
@@ -16,7 +17,7 @@ use rcgen::{CertificateParams, Issuer, KeyPair, SanType};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use crate::support::{World, call, eventually};
+use crate::support::{RawClient, World, call, eventually};
 
 /// How a connection ends that the server does not want. With TLS 1.3 a client can believe for a
 /// moment that it is connected.
@@ -66,7 +67,7 @@ async fn alpn_tells_clients_from_peers_and_each_needs_its_kind_of_certificate() 
     let mut other_alpn = world.admin().client_config().unwrap();
     other_alpn.alpn_protocols = vec![b"h3".to_vec()];
     let other = refusal(&world, other_alpn).await;
-    assert!(matches!(&other, Ended::Credentials(_)), "{other:?}");
+    assert!(matches!(&other, Ended::Protocol(_)), "{other:?}");
     assert!(world.peers.try_recv().is_err());
 }
 
@@ -290,21 +291,53 @@ async fn a_client_may_not_open_streams_without_end() {
 }
 
 #[tokio::test]
-async fn only_a_client_that_offers_the_third_protocol_gets_tagged_replies() {
+async fn administrative_replies_are_tagged() {
     let world = World::new(Limits::default()).await;
-    let mut old = world.client().await;
-    let mut tls = world.admin().client_config().unwrap();
-    tls.alpn_protocols
-        .insert(0, hostd_protocol::ALPN_CLIENT_3.into());
-    let mut new = crate::support::RawClient::open(world.dial(tls).await.unwrap()).await;
-    let mut answers = Vec::new();
-    for client in [&mut old, &mut new] {
-        client.ask(&[(1, Request::Members)]).await;
-        answers.push(client.answer().await.unwrap().1.unwrap());
+    let mut client = world.client().await;
+    client.ask(&[(1, Request::Members)]).await;
+    let answer = client.answer().await.unwrap().1.unwrap();
+    assert!(matches!(answer, Response::Tagged(_)), "{answer:?}");
+    assert!(matches!(answer.untagged(), Ok(Response::Members(_))));
+}
+
+/// All older clients show an answer with `unsupported` as it is, and do not retry it.
+#[tokio::test]
+async fn each_request_of_a_client_before_0_7_is_answered_with_the_advice_to_upgrade() {
+    let world = World::new(Limits::default()).await;
+    let watch = Watch {
+        plugin: None,
+        subject: Subject::Keys(Vec::new().into()),
+        start: Start::Now,
+        progress_ms: 0,
+    };
+    for offered in [&["hostd/1"][..], &["hostd/2", "hostd/1"]] {
+        let mut tls = world.admin().client_config().unwrap();
+        tls.alpn_protocols = offered.iter().map(|&name| name.into()).collect();
+        let connection = world.dial(tls).await.unwrap();
+        for first in [Request::Members, Request::Watch(watch.clone())] {
+            let mut client = RawClient::open(connection.clone()).await;
+            client.ask(&[(0, first), (1, call("echo", b"x"))]).await;
+            for ((id, answer), expected) in client.answers(2).await.into_iter().zip(0..) {
+                let error = answer.unwrap_err();
+                assert_eq!((id, error.code()), (expected, "unsupported"));
+                assert!(error.message().contains("upgrade hostctl"), "{error}");
+            }
+        }
     }
-    assert!(
-        matches!(answers[..], [Response::Members(_), Response::Tagged(_)]),
-        "{answers:?}"
-    );
-    assert_eq!(answers[1].clone().untagged().unwrap(), answers[0]);
+    assert_eq!(world.service.handled.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test]
+async fn a_retired_request_is_refused_and_the_stream_goes_on() {
+    let world = World::new(Limits::default()).await;
+    let mut client = world.client().await;
+    // The request 7 of `Client::failed_timers(None, None, 9)` in hostd 0.7.
+    let frame = [5, 0, 0, 0, 7, 27, 0, 0, 9];
+    client.send.write_all(&frame).await.unwrap();
+    let (id, answer) = client.answer().await.unwrap();
+    let error = answer.unwrap_err();
+    assert_eq!((id, error.code()), (7, "unsupported"));
+    assert!(error.message().contains("`timers`"), "{error}");
+    client.ask(&[(8, Request::Members)]).await;
+    assert!(matches!(client.answer().await, Some((8, Ok(_)))));
 }

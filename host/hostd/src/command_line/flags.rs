@@ -68,9 +68,8 @@ impl Flags {
     /// Takes the flags from the configuration file that are not set yet.
     pub(crate) fn with_file(self) -> Result<Self, ConfigError> {
         match &self.node.config {
-            Some(path) => {
-                file::read(path, Self::from_toml).map(|file| self.or(file, &|it| std::env::var_os(it)))
-            }
+            Some(path) => file::read(path, Self::from_toml)
+                .map(|file| self.or(file, &|it| std::env::var_os(it))),
             None => Ok(self),
         }
     }

@@ -107,16 +107,16 @@ mod tests {
     use clap::{CommandFactory as _, Parser as _};
 
     use super::*;
-    use crate::options::Options;
+    use crate::command_line::{CommandLine, Flags};
 
     fn translated(line: &str) -> Result<Vec<OsString>, String> {
         let words = std::iter::once("hostd").chain(line.split_whitespace());
-        translate(&Options::command(), words.map(OsString::from))
+        translate(&CommandLine::command(), words.map(OsString::from))
     }
 
     /// All that a node makes of its options, as text.
-    fn meaning(options: Options) -> String {
-        let level = options.log_level;
+    fn meaning(options: Flags) -> String {
+        let level = options.log.log_level;
         format!("{level:?} {:?}", options.into_config().unwrap())
     }
 
@@ -147,16 +147,16 @@ mod tests {
             ("-raftsocket :1 -raftjoin :2", "-a :1 -j :2"),
             ("-raftdir raft", "-d raft"),
         ] {
-            let translated = Options::try_parse_from(translated(other).unwrap()).unwrap();
+            let translated = CommandLine::try_parse_from(translated(other).unwrap()).unwrap();
             let own = std::iter::once("hostd").chain(own.split_whitespace());
-            let own = Options::try_parse_from(own).unwrap();
-            assert_eq!(meaning(translated), meaning(own), "{other}");
+            let own = CommandLine::try_parse_from(own).unwrap();
+            assert_eq!(meaning(translated.flags), meaning(own.flags), "{other}");
         }
     }
 
     #[test]
     fn the_file_takes_uhahas_spellings() {
-        let read = |text| meaning(toml::from_str(text).unwrap());
+        let read = |text| meaning(Flags::from_toml(text).unwrap());
         assert_eq!(
             read("nosync = true\nopenreads = true\nlog-level = \"verb\""),
             read("no-sync = true\nopen-reads = true\nlog-level = \"debug\"")
@@ -170,10 +170,10 @@ mod tests {
             ("-version", ErrorKind::DisplayVersion),
             ("-help", ErrorKind::DisplayHelp),
         ] {
-            let shown = Options::try_parse_from(translated(line).unwrap()).unwrap_err();
+            let shown = CommandLine::try_parse_from(translated(line).unwrap()).unwrap_err();
             assert_eq!(shown.kind(), kind, "{line}");
         }
-        let help = Options::command().render_long_help().to_string();
+        let help = CommandLine::command().render_long_help().to_string();
         assert!(help.starts_with("Runs WebAssembly"), "{help}");
         assert!(help.contains("starts a cluster of one node"), "{help}");
         assert!(!help.contains("localtime") && !help.contains("uhaha"));

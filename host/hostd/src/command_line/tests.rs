@@ -242,7 +242,8 @@ fn an_error_in_the_file_shows_no_secret() {
 #[test]
 fn flags_win_over_the_file() {
     let file = Flags::from_toml("node-id = 7\ndata = \"/srv\"\njoin = [\"a:1\"]").unwrap();
-    let config = flags_of(&["-n", "3"]).or(file, &|_| None)
+    let config = flags_of(&["-n", "3"])
+        .or(file, &|_| None)
         .into_config()
         .unwrap();
     assert_eq!((config.node_id, config.data), (3, PathBuf::from("/srv")));
@@ -257,7 +258,8 @@ fn flags_win_over_the_file() {
 fn origins_come_from_flags_or_the_file_and_are_checked() {
     let origins = |flags: &[&str]| {
         let file = Flags::from_toml("cors = [\"https://File.example/\"]").unwrap();
-        let config = flags_of(flags).or(file, &|_| None)
+        let config = flags_of(flags)
+            .or(file, &|_| None)
             .into_config()
             .map_err(|error| error.to_string())?;
         Ok::<Vec<_>, String>(config.web.cors.iter().map(ToString::to_string).collect())
@@ -300,7 +302,10 @@ fn white_space_around_variables_is_ignored() {
     assert_eq!(options.log.log_format, Some(LogFormat::Json));
     assert_eq!(options.tls.require, Some(RequireOption::Tls));
     assert_eq!(options.access.auth.as_deref(), Some("@/run/password"));
-    assert_eq!(options.plugins.plugin, ["kv", "my votes.wasm"].map(PathBuf::from));
+    assert_eq!(
+        options.plugins.plugin,
+        ["kv", "my votes.wasm"].map(PathBuf::from)
+    );
     assert_eq!(options.tls.cert, Some("node.pem".into()));
     assert_eq!(options.cluster.token, None);
 

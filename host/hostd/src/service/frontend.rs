@@ -192,7 +192,6 @@ impl Catalogue for Service {
         ClusterInfo {
             database_count: view.catalogue().database_count(),
             dates: view.schema_dates(),
-            has_attempts: true,
         }
     }
 }

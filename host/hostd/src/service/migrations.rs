@@ -1,6 +1,5 @@
 //! Requests about upgrades: options, cancellation, and reports.
 
-use hostd_protocol::compat::Trial;
 use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
 use hostd_protocol::{CallError, Command, Reply, Response};
@@ -28,14 +27,6 @@ impl Service {
                 let report =
                     report.map_err(|fault| unreadable(fault, "the report cannot be read"))?;
                 Response::MigrationReport(report.map(Box::new))
-            }
-            MigrationRequest::DryRun {
-                component,
-                last,
-                options,
-            } => {
-                let trial = Trial::from(self.dry_run(component, last, options).await?);
-                Response::MigrationDryRun(Box::new(trial.run))
             }
             MigrationRequest::Trial {
                 component,
@@ -80,7 +71,7 @@ impl Service {
             .await??)
     }
 
-    pub(super) async fn dry_run(
+    async fn dry_run(
         &self,
         component: Vec<u8>,
         last: u32,

@@ -3,7 +3,6 @@
 
 mod advice;
 mod changes;
-mod compat;
 mod deduplicate;
 mod deploy;
 mod feed;

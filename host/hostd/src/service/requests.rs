@@ -40,10 +40,9 @@ impl Service {
                 hostd_protocol::text::shortened(&change.once, 64)
             )),
             Request::Feed(query) => Some(query.audit()),
-            Request::PluginLogs(_)
-            | Request::Traces(_)
-            | Request::PendingTimers { .. }
-            | Request::Profile => Some(operation.audit.to_string()),
+            Request::PluginLogs(_) | Request::Traces(_) | Request::Profile => {
+                Some(operation.audit.to_string())
+            }
             Request::Timers(query) if !query.failed => Some(operation.audit.to_string()),
             _ => None,
         };
@@ -341,10 +340,6 @@ impl Service {
                 let deadline = Instant::now() + timeout_of(timeout_ms);
                 self.roll_back(principal, *request, deadline).await
             }
-            Request::Certificates { .. }
-            | Request::DryRun { .. }
-            | Request::FailedTimers { .. }
-            | Request::PendingTimers { .. } => self.answer_superseded(request).await,
             Request::Site(change) => self.change_sites(principal, change).await,
             Request::Cluster => {
                 let identity = self.replica.cluster().unwrap_or_default();

@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 
-use crate::compat::CertificateWarning;
 use crate::status::{ClusterStatus, MemberStatus};
 
 #[derive(Serialize)]
@@ -11,9 +10,6 @@ struct Row<'a> {
     member: &'a MemberStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     dates_ahead_ms: Option<i64>,
-    /// Some of the warnings again, where older scripts look for them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    certificates: Vec<CertificateWarning>,
 }
 
 /// A `Value` sorts its members, so ordinary rows do not become one.
@@ -24,16 +20,12 @@ enum Shown<'a> {
     Degraded(serde_json::Value),
 }
 
-/// An object for each member, with its [degraded](MemberStatus::degraded) health. `now` is the date in RFC 3339.
-pub fn of_status<'a>(status: &'a ClusterStatus, now: &str) -> Vec<impl Serialize + use<'a>> {
-    let shown = |member: &'a MemberStatus| {
-        let warnings = member.warnings.iter();
+/// An object for each member, with its [degraded](MemberStatus::degraded) health.
+pub fn of_status(status: &ClusterStatus) -> Vec<impl Serialize> {
+    let shown = |member| {
         let row = Row {
             member,
             dates_ahead_ms: status.dates_ahead_ms,
-            certificates: warnings
-                .filter_map(|it| CertificateWarning::of(it, now))
-                .collect(),
         };
         let Some(health) = member.degraded() else {
             return Shown::Ordinary(row);

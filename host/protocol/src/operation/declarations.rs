@@ -131,11 +131,6 @@ pub const JOBS: Feature = Feature {
     lack: "cannot show or cancel jobs",
 };
 
-const PENDING_TIMERS: Feature = Feature {
-    version: since::VERSION_DIAGNOSTICS,
-    lack: "cannot list pending timers",
-};
-
 /// The data tools.
 pub const TABLES: Feature = Feature {
     version: since::VERSION_TABLES,
@@ -192,7 +187,7 @@ impl Request {
             Self::Rows(_) => declare(Enter, Read, "data"),
 
             Self::Status { .. } | Self::ClusterStatus => status().vital().before_rules(),
-            Self::Clocks | Self::Certificates { .. } => status(),
+            Self::Clocks => status(),
             Self::FailedTimerCounts => status().sent_since(FAILED_TIMERS),
             Self::Erasure => status().sent_since(ERASURE),
             Self::Backups => declare(Observe, Read, "backup status").sent_since(BACKUPS),
@@ -220,16 +215,9 @@ impl Request {
                 declare(Administer, ReadOnce, "verify").sent_since(PROGRESS)
             }
             Self::Progress(_) => status().vital().sent_since(PROGRESS),
-            Self::DryRun { .. } => dry_run(),
             Self::CheckUpgrade { .. } => declare(Administer, Read, "plugin compatibility check"),
             Self::Policy => declare(Administer, Read, "policy show").before_rules(),
             Self::Revoked => declare(Administer, Read, "pki revoked"),
-            Self::FailedTimers { .. } => {
-                declare(Administer, Read, "timer list").sent_since(FAILED_TIMERS)
-            }
-            Self::PendingTimers { .. } => {
-                declare(Administer, Read, "timer list --pending").sent_since(PENDING_TIMERS)
-            }
             Self::Timers(query) => {
                 let words = if query.failed {
                     "timer list"
@@ -273,9 +261,13 @@ impl Request {
             Self::Deploy { request, .. } => deploy(request),
             Self::Rollback { request, .. } => rollback(request),
             Self::Site(change) => site(change),
+            Self::Retired10(it)
+            | Self::Retired25(it)
+            | Self::Retired27(it)
+            | Self::Retired50(it) => match *it {},
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
-                MigrationRequest::DryRun { .. } => dry_run().sent_since(MIGRATIONS),
+                MigrationRequest::Retired2(it) => match *it {},
                 MigrationRequest::Trial { .. } => dry_run().sent_since(VERDICTS),
                 MigrationRequest::AwaitsVerdict { .. } => {
                     declare(Observe, Read, "migration phase").sent_since(VERDICTS)

@@ -47,7 +47,8 @@ impl ReplicaInner {
             | PeerRequest::RowsRead { .. } => self.rows.answer(request, ASKED_MAX).await?,
             PeerRequest::Enroll(request) => self.enroll_here(*request).await?,
             PeerRequest::Certificates => {
-                PeerResponse::Certificates(crate::compat::certificates(&self.status.own_report()))
+                let failure = Failure::new(FailureCode::Unsupported, "upgrade the client");
+                return Err(Refusal::untouched(failure));
             }
             PeerRequest::Backup => {
                 PeerResponse::Backup(self.archiver.backup_report().map(Box::new))

@@ -30,10 +30,9 @@ impl Audit {
             Some(())
         };
         let report = tokio::select! {
-            report = client.audit(plugin, None, |_| {}) => match report {
-                Err(error) if error.code() == "unsupported" => return,
-                report => report.map_err(|error| error.message().to_owned()),
-            },
+            report = client.audit(plugin, None, |_| {}) => {
+                report.map_err(|error| error.message().to_owned())
+            }
             Some(()) = stopped => Err("interrupted".into()),
         };
         drop(progress);

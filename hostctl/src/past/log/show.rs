@@ -2,8 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use hostd_data::DataError;
-use hostd_past::{Past, compat};
+use hostd_past::Past;
 use hostd_protocol::Revision;
 use hostd_protocol::backup::Target;
 use hostd_protocol::past::{Detail, LogQuery, Period};
@@ -77,10 +76,6 @@ pub(crate) struct Show {
 pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
     let mut period = show.revision.unwrap_or(show.during.period()?);
     let wants_rows = show.rows || show.revision.is_some();
-    let older_nodes_can = period == Period::default()
-        && show.caller.is_none()
-        && show.command.is_none()
-        && !wants_rows;
     if let Some(index) = show.from {
         period.since = Some(Target::Before(Revision::start_of(index)));
     }
@@ -105,20 +100,7 @@ pub(super) async fn run(global: &Global, show: Show) -> Result<(), Exit> {
             let count = show.count.unwrap_or(CAUSED_MAX);
             return Ok(print(&past.caused_by(writes, period.until, count).await?)?);
         }
-        let listed = past.log(query.clone(), print).await;
-        Ok(match (listed, past.client()) {
-            (Err(DataError::Call(error)), Some(client))
-                if older_nodes_can && error.code() == "unsupported" =>
-            {
-                if query.is_newest {
-                    compat::newest(client, query.plugin, query.count, print).await
-                } else {
-                    let from = show.from.unwrap_or(0);
-                    compat::onwards(client, query.plugin, from, query.count, print).await
-                }
-            }
-            (listed, _) => listed,
-        }?)
+        Ok(past.log(query, print).await?)
     };
     past::with(global, show.source, list).await?;
     let is_named = show.revision.is_some() || (show.caused_by.is_some() && show.count != Some(0));

@@ -155,7 +155,6 @@ fn seeds() -> Vec<Vec<u8>> {
         Request::Cluster,
         Request::Clocks,
         Request::Revoked,
-        Request::Certificates { nodes: vec![1, 2] },
         Request::Rows(Box::new(hostd_protocol::TableQuery {
             plugin: "orders".into(),
             table: "orders".into(),

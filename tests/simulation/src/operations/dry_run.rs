@@ -37,7 +37,14 @@ impl Fault for DryRun {
                 let Some(component) = running else {
                     return Ok(());
                 };
-                let run = client.dry_run(component.to_vec(), LAST).await?;
+                let options = hostd_client::UpgradeOptions::default();
+                let report = client
+                    .dry_run_report(component.to_vec(), LAST, options)
+                    .await?;
+                if let Some(refusal) = report.refusal {
+                    return Err(refusal.into());
+                }
+                let run = report.calls;
                 let since = active.index;
                 mailbox.put(move |world| {
                     world.counters.add("calls tried on a version", run.calls);

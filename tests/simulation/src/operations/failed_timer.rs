@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hostd_client::{CallError, Client, Reply, TimerAction, TimerChange};
+use hostd_client::{CallError, Client, Reply, TimerAction, TimerChange, TimerQuery};
 
 use crate::chance::Chance;
 use crate::faults::Fault;
@@ -92,6 +92,8 @@ async fn has_fired(client: &Client, id: &str) -> Result<bool, CallError> {
 }
 
 async fn is_listed(client: &Client, id: &str) -> Result<bool, CallError> {
-    let page = client.failed_timers(Some("hostile"), None, 1_000).await?;
-    Ok(page.timers.iter().any(|timer| timer.name() == id))
+    let page = client
+        .timers(&TimerQuery::new(Some("hostile"), true))
+        .await?;
+    Ok(page.timers.iter().any(|timer| timer.name == id))
 }

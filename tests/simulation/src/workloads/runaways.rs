@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use hostd_client::CallError;
+use hostd_client::{CallError, TimerQuery, TimerStatus};
 
 use super::{Boxed, CallResult, User, Workload, lock};
 use crate::world::{CLIENTS, World};
@@ -40,7 +40,12 @@ async fn violation(user: &User) -> Result<Option<&'static str>, CallError> {
     }
     for _ in 0..POLLS {
         tokio::time::sleep(PAUSE).await;
-        let pending = user.client.pending_timers(None, None, 1_000).await?.timers;
+        let page = user.client.timers(&TimerQuery::new(None, false)).await?;
+        let pending = page.timers.into_iter().filter_map(|it| match it.status {
+            TimerStatus::Pending(timer) => Some(timer),
+            TimerStatus::Failed(_) => None,
+        });
+        let pending: Vec<_> = pending.collect();
         let loops = pending.iter().filter(|it| ids.contains(&it.name));
         let loops: Vec<_> = loops.map(|it| it.due).collect();
         let [last] = loops[..] else {
@@ -60,12 +65,13 @@ async fn violation(user: &User) -> Result<Option<&'static str>, CallError> {
 }
 
 async fn judge_failures(user: &User, ids: &[String]) -> Result<Option<&'static str>, CallError> {
-    let page = user
-        .client
-        .failed_timers(Some("hostile"), None, 1_000)
-        .await?;
-    let loops = page.timers.iter().filter(|it| ids.contains(&it.name()));
-    let mut times: Vec<_> = loops.map(|it| it.failed).collect();
+    let query = TimerQuery::new(Some("hostile"), true);
+    let page = user.client.timers(&query).await?;
+    let times = page.timers.iter().filter_map(|it| match &it.status {
+        TimerStatus::Failed(timer) if ids.contains(&it.name) => Some(timer.failed),
+        _ => None,
+    });
+    let mut times: Vec<_> = times.collect();
     times.sort_unstable();
     user.counters
         .add("endless loops of timers", times.len() as u64);

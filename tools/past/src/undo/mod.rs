@@ -14,7 +14,6 @@ use hostd_client::write::{
 use hostd_data::source::Source;
 use hostd_data::{DataError, Observer};
 use hostd_protocol::backup::Target;
-use hostd_protocol::cluster_version::VERSION_TRANSACTION_EFFECTS;
 use hostd_protocol::past::{Effects, Period};
 use hostd_protocol::{CallError, Rejection, Revision};
 use hostd_schema::Dates;
@@ -88,15 +87,6 @@ pub async fn find(
         return Err(DataError::invalid(format!(
             "the entry {index} has {count} commands: name one, such as {revision}; `hostctl log show {index}` lists them"
         )));
-    }
-    if first != last {
-        let engine = client.node_status().await?.engine;
-        if engine.is_none_or(|it| it.rules < VERSION_TRANSACTION_EFFECTS) {
-            return Err(DataError::invalid(format!(
-                "{first} to {last} are a transaction, whose undo needs cluster version {VERSION_TRANSACTION_EFFECTS}; upgrade \
-                 all nodes, or undo single calls with --partial"
-            )));
-        }
     }
     if first != revision {
         past.observer.note(&format!(

@@ -22,9 +22,7 @@ const REST = 20;
 /** @type {(parameters: Record<string, any>) => Promise<{lines: any[], reach: any}>} */
 async function readLog(parameters) {
   const { text, headers } = await getText(`/v1/log${query(parameters)}`);
-  // During an upgrade, a balancer may pick an older node, which sends neither reach nor revisions.
-  const lines = parse(text).map((line) => ({ ...line, revision: `${line.index}-${line.offset}` }));
-  return { lines, reach: parse(headers.get("hostd-reach") ?? "null") };
+  return { lines: parse(text), reach: parse(headers.get("hostd-reach") ?? "null") };
 }
 
 /** @type {(line: any) => Node | undefined} */

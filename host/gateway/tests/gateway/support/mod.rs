@@ -47,8 +47,7 @@ pub async fn open(require: Require) -> (TempDir, String, Listeners) {
     authority.issue_node(2).unwrap();
     let credentials = Credentials::from_dir_node(pki.path(), 1).unwrap();
     let any_port = "127.0.0.1:0".parse().unwrap();
-    let listeners = Listeners::bind(any_port, &credentials, require)
-        .unwrap();
+    let listeners = Listeners::bind(any_port, &credentials, require).unwrap();
     (pki, authority.cluster().to_owned(), listeners)
 }
 

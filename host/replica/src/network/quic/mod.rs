@@ -122,10 +122,8 @@ impl Peers for QuicTransport {
             let deadline = tokio::time::Instant::now() + within;
             // The connection may turn out to lead to an earlier process of the peer. These requests change nothing, and
             // their callers would report the peer as down.
-            if matches!(
-                request,
-                PeerRequest::Status | PeerRequest::Report | PeerRequest::Certificates
-            ) && let Some(link) = peer.current_link().filter(|link| link.is_alive())
+            if matches!(request, PeerRequest::Status | PeerRequest::Report)
+                && let Some(link) = peer.current_link().filter(|link| link.is_alive())
             {
                 let answer = ask_once(&pool, &peer, request.clone(), deadline).await;
                 if answer.is_ok() || link.is_alive() {

@@ -182,7 +182,7 @@ fn lost(prefix: &str, rejection: HelloRejection) -> PeerError {
 /// Classifies the error of a handshake.
 fn refused(ended: Ended) -> PeerError {
     match ended {
-        Ended::Credentials(reason) => PeerError::Unwelcome(reason),
+        Ended::Credentials(reason) | Ended::Protocol(reason) => PeerError::Unwelcome(reason),
         Ended::Closed(_, reason) | Ended::Lost(reason) => PeerError::Unreachable(reason),
     }
 }

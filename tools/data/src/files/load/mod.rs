@@ -198,7 +198,6 @@ pub async fn run<F: Future<Output = ()>>(
     })
 }
 
-/// A cluster before version 14 keeps nothing.
 async fn kept(client: &Client, step: Step) -> Option<Revision> {
     let mut all = client.kept_rows().await.ok()?.into_iter();
     let own = all.rfind(|it| (it.import.id, it.import.run) == (step.id, step.run));
