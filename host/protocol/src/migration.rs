@@ -10,9 +10,6 @@ use crate::codec::Retired;
 /// The code with which an upgrade is rejected if the new version can neither read the state nor migrate it.
 pub const UNREADABLE_STATE: &str = "state_version";
 
-/// The first cluster version whose nodes know these messages.
-pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_ACCOUNTING;
-
 /// What an upgrade may do to stored data. By default it neither loses values nor brings removed ones back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -24,11 +21,11 @@ pub struct UpgradeOptions {
     /// The migration also fails if a conversion removes a field and leaves a new one empty, as a rename does that does not
     /// copy the value.
     pub check_renames: bool,
-    /// The migration takes over without a check of the new version's invariants. It needs cluster version 14.
+    /// The migration takes over without a check of the new version's invariants.
     // The encoding of the options is released, so messages have variants for this.
     #[serde(skip)]
     pub skip_invariants: bool,
-    /// The version is an earlier one, and the steps that it lacks are taken back. It needs cluster version 16.
+    /// The version is an earlier one, and the steps that it lacks are taken back.
     #[serde(skip)]
     pub reverts: bool,
     /// The version may have breaking changes. Only the client library checks that, so no node is told.

@@ -52,7 +52,7 @@ pub struct Site {
     pub api: String,
     /// The files by their paths, such as `/assets/index.js`.
     pub files: BTreeMap<String, File>,
-    /// An older hostd ignores them, so they are deployed only from cluster version 16 on.
+    /// Its fallback, redirects, headers and content types.
     pub rules: Rules,
 }
 

@@ -7,9 +7,6 @@ use serde_bytes::ByteBuf;
 
 use crate::TimeNs;
 
-/// The first cluster version that keeps failed timers. Older nodes do not know the requests about them.
-pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_FAILED_TIMERS;
-
 /// Timers that one change can name, and that one page lists.
 pub const TIMERS_MAX: usize = 1_000;
 
@@ -141,11 +138,11 @@ pub struct TimerPage {
 pub struct ListedTimer {
     /// Its name for people. Unlike [`name`], it has a job's key by its declared type.
     pub name: String,
-    /// What names it in a [`TimerChange`] or a [`JobCancellation`]. Before cluster version 14, it is empty for a pending timer.
+    /// What names it in a [`TimerChange`] or a [`JobCancellation`].
     pub id: ByteBuf,
     /// Whether it is pending or has failed.
     pub status: TimerStatus,
-    /// `None` for other timers, and before cluster version 14.
+    /// `None` for other timers.
     pub job: Option<Job>,
     /// The date before which it does not run because of a [`Backoff`].
     pub backoff_until: Option<TimeNs>,
@@ -199,7 +196,7 @@ pub struct Backoff {
     pub until: TimeNs,
 }
 
-/// Ends jobs, pending or failed, as if their plugin had cancelled them. It needs cluster version 14.
+/// Ends jobs, pending or failed, as if their plugin had cancelled them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobCancellation {
     /// The plugin's name, perhaps with a [database](crate::database).

@@ -19,6 +19,7 @@
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use hostd_machine::{RowsAnswer, RowsQuestion};
+use hostd_protocol::codec::Retired;
 use hostd_protocol::profile::NodeProfile;
 use hostd_protocol::traces::{TraceQuery, Traces};
 use hostd_protocol::{
@@ -123,10 +124,6 @@ pub(crate) const SAME_NUMBER: &str = "is in use by another process";
 pub(crate) const REFUSED_THERE: &str = "it refuses this node: ";
 pub(crate) const REFUSED_HERE: &str = "this node refuses it: ";
 
-/// The content of a variant that only keeps its number. It can be neither sent nor read.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub enum Reserved {}
-
 /// The first frame of a stream.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Opening {
@@ -138,7 +135,7 @@ pub enum Opening {
     /// Followed by `RequestFrame<PeerRequest>`.
     Forward,
     /// Not used.
-    Reserved(Reserved),
+    Retired(Retired),
     /// Followed by a [`SnapshotHead`] and [`SnapshotPart`]s, and answered by [`SnapshotReport`]s. It continues where an earlier stream
     /// broke.
     Snapshot,
@@ -179,9 +176,9 @@ pub enum ControlRequest {
     /// A heartbeat.
     Heartbeat(AppendRequest),
     /// Not used.
-    Reserved1(Reserved),
+    Retired1(Retired),
     /// Not used.
-    Reserved2(Reserved),
+    Retired2(Retired),
     /// Leadership passes to another node.
     Transfer(TransferRequest),
     /// Asks for a vote.
@@ -270,7 +267,7 @@ pub enum PeerRequest {
     /// The leader: a question for the sender of the outbox.
     Outbox(OutboxQuestion),
     /// Not used.
-    Reserved1(Reserved),
+    Retired1(Retired),
     /// Any node: whose tokens do you accept? Sent by nodes that have issuers.
     Issuers,
     /// Any node: as `Rows`, for as long as `RowsRead` keeps coming.
@@ -560,8 +557,8 @@ pub enum PeerResponse {
         /// How the members' clocks compare.
         compared: ClockComparison,
     },
-    #[doc(hidden)]
-    Certificates(hostd_protocol::codec::Retired),
+    /// Not used.
+    Certificates(Retired),
     /// To `Outbox`.
     Outbox(OutboxAnswer),
     /// To `Issuers`.
@@ -765,7 +762,7 @@ mod tests {
     }
 
     #[test]
-    fn reserved_variants_keep_the_numbers_of_the_later_ones() {
+    fn retired_variants_keep_the_numbers_of_the_later_ones() {
         pinned(&Opening::Snapshot, &[4]);
         pinned(&PeerRequest::Issuers, &[15]);
         pinned(&PeerRequest::Report, &[23]);

@@ -127,7 +127,7 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::SIM_SEEDS,
-        "host/machine/src/compat.rs host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions \
+        "host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions \
          host/machine/src/state host/machine/src/view host/replica/src host/store/src tests/simulation/src",
     ),
     check(

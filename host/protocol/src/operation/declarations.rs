@@ -36,21 +36,10 @@ pub const TYPED_CALLERS: Feature = Feature {
     lack: "cannot read the caller of this call",
 };
 
-/// Schemas and tables.
-pub const SCHEMAS: Feature = Feature {
-    version: since::VERSION_SCHEMA,
-    lack: "knows no schemas and tables",
-};
-
 /// Endpoints and their requests.
 pub const OUTBOX: Feature = Feature {
     version: since::VERSION_OUTBOX,
     lack: "has no outbox",
-};
-
-const RATE_LIMITS: Feature = Feature {
-    version: since::VERSION_RATE_LIMITS,
-    lack: "has no rate limits for endpoints",
 };
 
 const ENDPOINT_OPTIONS: Feature = Feature {
@@ -95,19 +84,9 @@ const VERDICTS: Feature = Feature {
     lack: "does not check the invariants of a migration",
 };
 
-const BACKUPS: Feature = Feature {
-    version: since::VERSION_BACKUP,
-    lack: "has no continuous backup",
-};
-
 const ERASURE: Feature = Feature {
     version: since::VERSION_ERASURE,
     lack: "does not erase deleted data",
-};
-
-const PAST: Feature = Feature {
-    version: since::VERSION_PAST,
-    lack: "cannot search its log or read the past",
 };
 
 const PROFILE: Feature = Feature {
@@ -125,14 +104,12 @@ const BULK: Feature = Feature {
     lack: "cannot replace tables, take imports back or reserve ids",
 };
 
-/// Operators see and cancel jobs, and see backoffs.
-pub const JOBS: Feature = Feature {
+const JOBS: Feature = Feature {
     version: since::VERSION_TURNS,
     lack: "cannot show or cancel jobs",
 };
 
-/// The data tools.
-pub const TABLES: Feature = Feature {
+const TABLES: Feature = Feature {
     version: since::VERSION_TABLES,
     lack: "cannot query, export or write tables",
 };
@@ -145,12 +122,6 @@ const ZONES: Feature = Feature {
 const SETTINGS: Feature = Feature {
     version: since::VERSION_SETTINGS,
     lack: "has no settings for plugins",
-};
-
-/// Nodes check the invariants of plugins.
-pub const AUDITS: Feature = Feature {
-    version: since::VERSION_PENDING,
-    lack: "cannot check invariants",
 };
 
 const DEPLOYS: Feature = Feature {
@@ -167,7 +138,6 @@ impl Request {
     /// Its declaration.
     pub fn operation(&self) -> Operation {
         let status = || declare(Observe, Read, "status").local();
-        let dry_run = || declare(Administer, Read, "plugin upgrade --dry-run");
         match self {
             Self::Call(_) | Self::Block { .. } => declare(Enter, Idempotent, "request"),
             Self::Read(_) | Self::Watch(_) | Self::Live(_) => declare(Enter, Read, "request"),
@@ -182,39 +152,32 @@ impl Request {
                 .before_rules(),
             Self::Cluster => declare(Enter, Read, "cluster").local().before_rules(),
             Self::Clock => declare(Enter, Read, "cluster").local(),
-            // A client that may not ask for the cluster version tries this first. A retry would not help with an older node.
-            Self::Schema { .. } => declare(Enter, ReadOnce, "plugin schema"),
+            Self::Schema { .. } => declare(Enter, Read, "plugin schema"),
             Self::Rows(_) => declare(Enter, Read, "data"),
 
             Self::Status { .. } | Self::ClusterStatus => status().vital().before_rules(),
             Self::Clocks => status(),
-            Self::FailedTimerCounts => status().sent_since(FAILED_TIMERS),
-            Self::Erasure => status().sent_since(ERASURE),
-            Self::Backups => declare(Observe, Read, "backup status").sent_since(BACKUPS),
+            Self::FailedTimerCounts => status(),
+            Self::Erasure => status(),
+            Self::Backups => declare(Observe, Read, "backup status"),
             Self::Raft => declare(Observe, Read, "cluster").local().vital(),
             Self::Metrics => declare(Observe, Read, "metrics").local().vital(),
             Self::Plugins => declare(Observe, Read, "plugin list"),
             Self::Endpoints => declare(Observe, Read, "endpoint list").since(OUTBOX),
-            Self::EndpointOptions => {
-                declare(Observe, Read, "endpoint list").sent_since(ENDPOINT_OPTIONS)
-            }
+            Self::EndpointOptions => declare(Observe, Read, "endpoint list"),
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
             Self::Past(question) => past(question),
             Self::ReadRows(request) => read_rows(request),
             // As for a scan of a read snapshot, the node checks the owner and the rule `admin` itself.
-            Self::Audit(_) => declare(Enter, ReadOnce, "plugin audit").sent_since(AUDITS),
+            Self::Audit(_) => declare(Enter, ReadOnce, "plugin audit"),
             Self::WriteRows(request) => write_rows(request),
             Self::Feed(query) => declare(Administer, Read, query.audit()).since(TABLES),
             // The dashboard polls it.
-            Self::TableSizes { .. } => declare(Administer, Read, "data")
-                .sent_since(TABLES)
-                .unaudited(),
+            Self::TableSizes { .. } => declare(Administer, Read, "data").unaudited(),
             Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
-            Self::VerifyUnlessStalled { .. } => {
-                declare(Administer, ReadOnce, "verify").sent_since(PROGRESS)
-            }
-            Self::Progress(_) => status().vital().sent_since(PROGRESS),
+            Self::VerifyUnlessStalled { .. } => declare(Administer, ReadOnce, "verify"),
+            Self::Progress(_) => status().vital(),
             Self::CheckUpgrade { .. } => declare(Administer, Read, "plugin compatibility check"),
             Self::Policy => declare(Administer, Read, "policy show").before_rules(),
             Self::Revoked => declare(Administer, Read, "pki revoked"),
@@ -224,9 +187,9 @@ impl Request {
                 } else {
                     "timer list --pending"
                 };
-                declare(Administer, Read, words).sent_since(JOBS)
+                declare(Administer, Read, words)
             }
-            Self::Backoffs => status().sent_since(JOBS),
+            Self::Backoffs => status(),
             Self::PluginLogs(query) => {
                 let words = format!("plugin logs {}", shortened(&query.plugin, 64));
                 declare(Administer, Read, words).since(PLUGIN_LOGS)
@@ -243,7 +206,7 @@ impl Request {
             Self::Snapshot(request) => snapshot(request),
             Self::Plugin { change, .. } => plugin(change),
             Self::ChangePolicy { change, .. } => policy(change),
-            Self::ZonesVersion => declare(Observe, Read, "zones show").sent_since(ZONES),
+            Self::ZonesVersion => declare(Observe, Read, "zones show"),
             Self::UpdateZones(data) => zones(&data.version),
             Self::Settings { plugin } => {
                 let words = format!("plugin settings {}", shortened(plugin, 64));
@@ -268,16 +231,12 @@ impl Request {
             Self::Migration { request, .. } => match &**request {
                 MigrationRequest::Change(change) => migration(change),
                 MigrationRequest::Retired2(it) => match *it {},
-                MigrationRequest::Trial { .. } => dry_run().sent_since(VERDICTS),
-                MigrationRequest::AwaitsVerdict { .. } => {
-                    declare(Observe, Read, "migration phase").sent_since(VERDICTS)
+                MigrationRequest::Trial { .. } => {
+                    declare(Administer, Read, "plugin upgrade --dry-run")
                 }
-                MigrationRequest::Steps { .. } => {
-                    declare(Observe, Read, "migration status").sent_since(STEPS)
-                }
-                MigrationRequest::Report { .. } => {
-                    declare(Observe, Read, "migration report").sent_since(MIGRATIONS)
-                }
+                MigrationRequest::AwaitsVerdict { .. } => declare(Observe, Read, "migration phase"),
+                MigrationRequest::Steps { .. } => declare(Observe, Read, "migration status"),
+                MigrationRequest::Report { .. } => declare(Observe, Read, "migration report"),
             },
         }
     }
@@ -482,13 +441,13 @@ fn past(question: &Question) -> Operation {
     };
     // A slow answer must not make a second node replay too.
     let retry = if question.is_cheap() { Read } else { ReadOnce };
-    declare(Administer, retry, words).sent_since(PAST)
+    declare(Administer, retry, words)
 }
 
 fn read_rows(request: &ReadRequest) -> Operation {
     let ReadRequest::Open(open) = request else {
         // The node checks the owner and the rule `admin` itself, without a read barrier for each batch.
-        return declare(Enter, ReadOnce, "read tables").sent_since(TABLES);
+        return declare(Enter, ReadOnce, "read tables");
     };
     let at = if open.at.is_some() { " --at" } else { "" };
     let secrets = if open.secrets { " --secrets" } else { "" };
@@ -570,8 +529,8 @@ fn snapshot(request: &SnapshotRequest) -> Operation {
     match request {
         SnapshotRequest::Now { .. } => admin("snapshot now"),
         SnapshotRequest::Alone { .. } => admin("snapshot alone"),
-        SnapshotRequest::Take { alone: false, .. } => admin("snapshot now").sent_since(PROGRESS),
-        SnapshotRequest::Take { alone: true, .. } => admin("snapshot alone").sent_since(PROGRESS),
+        SnapshotRequest::Take { alone: false, .. } => admin("snapshot now"),
+        SnapshotRequest::Take { alone: true, .. } => admin("snapshot alone"),
         SnapshotRequest::List => admin("snapshot list"),
         SnapshotRequest::Read { .. } => admin("snapshot read"),
     }
@@ -699,15 +658,15 @@ fn policy(change: &PolicyChange) -> Operation {
         }
         PolicyChange::RevokeCertificates { name } => {
             admin("pki revoke", "revoke-certificates", name)
-                .served_since(CERTIFICATES)
+                .since(CERTIFICATES)
                 .on_low_disk()
         }
         PolicyChange::AcceptCertificates { name } => {
-            admin("pki revoke --undo", "accept-certificates", name).served_since(CERTIFICATES)
+            admin("pki revoke --undo", "accept-certificates", name).since(CERTIFICATES)
         }
     };
     if change.has_exact_rules() {
-        return operation.served_since(EXACT_RULES);
+        return operation.since(EXACT_RULES);
     }
     operation
 }
@@ -749,12 +708,6 @@ fn outbox(change: &OutboxChange) -> Operation {
     };
     match change {
         OutboxChange::SetEndpoint(_) => admin("endpoint add"),
-        // The machine refuses the option with the words of version 13, so only a client names the feature.
-        OutboxChange::SetEndpointWith(_, options) if options.rate().is_some() => {
-            admin("endpoint add")
-                .served_since(ENDPOINT_OPTIONS)
-                .sent_since(RATE_LIMITS)
-        }
         OutboxChange::SetEndpointWith(..) => admin("endpoint add").since(ENDPOINT_OPTIONS),
         OutboxChange::RemoveEndpoint(_) => admin("endpoint remove").on_low_disk(),
         OutboxChange::Pause(_) => admin("outbox pause").on_low_disk(),

@@ -8,9 +8,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-pub use self::declarations::{
-    AUDITS, CERTIFICATES, EXACT_RULES, JOBS, OUTBOX, PROGRESS, SCHEMAS, TABLES, TYPED_CALLERS,
-};
+pub use self::declarations::{CERTIFICATES, EXACT_RULES, OUTBOX, PROGRESS, TYPED_CALLERS};
 use crate::{Failure, FailureCode};
 
 type Text = Cow<'static, str>;
@@ -28,8 +26,6 @@ pub struct Operation {
     pub is_audited: bool,
     /// A node refuses it while the cluster lacks this.
     pub needs: Option<Feature>,
-    /// A client does not send it while the cluster lacks this: an older node would close the connection without an answer.
-    pub client_needs: Option<Feature>,
     /// A node answers it before it is a member.
     pub is_local: bool,
     /// A node answers it although it is overloaded.
@@ -97,7 +93,6 @@ fn declare(right: Right, retry: Retry, audit: impl Into<Text>) -> Operation {
         audit: audit.into(),
         is_audited: right == Right::Administer,
         needs: None,
-        client_needs: None,
         is_local: false,
         is_vital: false,
         is_served_before_rules: false,
@@ -108,17 +103,8 @@ fn declare(right: Right, retry: Retry, audit: impl Into<Text>) -> Operation {
 }
 
 impl Operation {
-    fn since(self, feature: Feature) -> Self {
-        self.served_since(feature).sent_since(feature)
-    }
-
-    fn served_since(mut self, feature: Feature) -> Self {
+    fn since(mut self, feature: Feature) -> Self {
         self.needs = Some(feature);
-        self
-    }
-
-    fn sent_since(mut self, feature: Feature) -> Self {
-        self.client_needs = Some(feature);
         self
     }
 

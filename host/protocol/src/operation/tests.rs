@@ -40,12 +40,11 @@ fn facts(operation: &Operation) -> String {
         (operation.is_served_on_low_disk, "low-disk"),
     ];
     facts.extend(flags.iter().filter(|it| it.0).map(|it| it.1.to_owned()));
-    for (feature, word) in [
-        (operation.needs, "served"),
-        (operation.client_needs, "sent"),
-    ] {
-        facts.extend(feature.map(|feature| format!("{word}-since-{}", feature.version)));
-    }
+    facts.extend(
+        operation
+            .needs
+            .map(|it| format!("served-since-{}", it.version)),
+    );
     facts.join(" ")
 }
 

@@ -25,9 +25,6 @@ pub use rate::Rate;
 
 use crate::TimeNs;
 
-/// The first cluster version with an outbox. Older nodes do not know the requests about it.
-pub const CLUSTER_VERSION: u32 = crate::cluster_version::VERSION_OUTBOX;
-
 /// Requests that one change affects, and that one page lists.
 pub const REQUESTS_MAX: usize = 1_000;
 
@@ -187,7 +184,7 @@ pub enum OutboxChange {
     Retry(Selection),
     /// Removes requests. Their handlers never run.
     Drop(Selection),
-    /// Adds an endpoint, or replaces its settings and its options. Nodes with cluster version 13 or later know it.
+    /// Adds an endpoint, or replaces its settings and its options.
     SetEndpointWith(Endpoint, EndpointOptions),
 }
 

@@ -25,8 +25,7 @@ const NOT_FOR_KEYS: [&str; 8] = [
 
 const VALUE_BYTES_MAX: usize = 4 << 10;
 
-/// Further settings of an endpoint, under the names of their flags in `hostctl endpoint add`. They contain no secret, and
-/// need cluster version 13.
+/// Further settings of an endpoint, under the names of their flags in `hostctl endpoint add`. They contain no secret.
 ///
 /// They are encoded as names with texts, so a program can list options that are newer than itself. A cluster refuses those
 /// that it does not know.
@@ -50,7 +49,7 @@ impl EndpointOptions {
     pub const OAUTH_SCOPE: &str = "oauth-scope";
     /// The audience of the token.
     pub const OAUTH_AUDIENCE: &str = "oauth-audience";
-    /// The rate limit, such as `100/s`, `600/m` or `40/10s`. It needs cluster version 14.
+    /// The rate limit, such as `100/s`, `600/m` or `40/10s`.
     pub const RATE: &str = "rate";
 
     /// The value of an option, if it is set.

@@ -34,7 +34,7 @@ impl ReplicaInner {
                 .is_some_and(|it| it.incarnation == sender.identity.incarnation)
         };
         Ok(match request {
-            PeerRequest::Reserved1(never) => match never {},
+            PeerRequest::Retired1(never) => match never {},
             PeerRequest::Identify => PeerResponse::Identity(self.info()),
             PeerRequest::Status => PeerResponse::Status(Box::new(self.status.own_status())),
             PeerRequest::Report => PeerResponse::Report(self.status.own_report().into()),

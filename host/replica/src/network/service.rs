@@ -279,7 +279,7 @@ impl PeerService {
                 let answer = contradiction::check_heartbeat(&replica, from, acknowledged, answer);
                 answer.await.map(ControlResponse::Heartbeat)
             }
-            ControlRequest::Reserved1(never) | ControlRequest::Reserved2(never) => match never {},
+            ControlRequest::Retired1(never) | ControlRequest::Retired2(never) => match never {},
             ControlRequest::Candidate {
                 request,
                 is_pre_vote,

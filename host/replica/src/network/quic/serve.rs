@@ -161,7 +161,7 @@ async fn stream_of(
             });
             log_end("forward", ended.await);
         }
-        Opening::Reserved(never) => match never {},
+        Opening::Retired(never) => match never {},
         Opening::Snapshot => {
             tokio::select! {
                 biased;
