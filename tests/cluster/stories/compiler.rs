@@ -131,7 +131,6 @@ fn a_crash_of_any_nodes_compiler_refuses_the_file_until_it_is_tried_again() {
 #[test]
 fn an_endless_compilation_holds_up_no_rollback_no_other_file_and_no_stop() {
     story_with(&[], 1, |cluster| {
-        file_ok(cluster, "install", &fixture("chance")?)?;
         file_ok(cluster, "install", &fixture("ticket")?)?;
         file_ok(cluster, "upgrade", &fixture("ticket-next")?)?;
         // The node then has to load the first version again.
@@ -149,7 +148,8 @@ fn an_endless_compilation_holds_up_no_rollback_no_other_file_and_no_stop() {
         plugin(cluster, &["rollback", "ticket", "--allow-breaking"])?.ok()?;
         install.kill()?;
         install.wait()?;
-        ensure!(file_ok(cluster, "install", &fixture("tally")?)? == "installed: tally 1.0.0");
+        let told = file_ok(cluster, "install", &fixture("tally")?)?;
+        ensure!(told == "installed: tally 1.0.0", "{told}");
         wait_ended(compiler)?;
 
         plugin(cluster, &["remove", "tally", "--purge", "--yes"])?.ok()?;

@@ -1,11 +1,16 @@
 //! Valid sections that no toolchain writes, and that can be appended to a plugin's component. None of their code is called.
 
+use std::convert::Infallible;
+
+use generated_modules::MODULES;
 use rand_xoshiro::SplitMix64;
 use rand_xoshiro::rand_core::Rng as _;
+use wasm_encoder::reencode::{Error, Reencode};
 use wasm_encoder::{
-    Component, ComponentExportKind, ComponentInstanceSection, ComponentSection as _,
-    NestedComponentSection, RawSection,
+    AbstractHeapType, Component, ComponentExportKind, ComponentInstanceSection,
+    ComponentSection as _, Module, NestedComponentSection, RawSection,
 };
+use wasmparser::Parser;
 
 /// The id of a component's section that has a core module.
 const CORE_MODULE: u8 = 1;
@@ -68,6 +73,20 @@ fn typed_blocks(random: &mut SplitMix64) -> String {
     )
 }
 
+/// Replaces `externref`, which plugins cannot use.
+struct OnlyFuncref;
+
+impl Reencode for OnlyFuncref {
+    type Error = Infallible;
+
+    fn abstract_heap_type(
+        &mut self,
+        _: wasmparser::AbstractHeapType,
+    ) -> Result<AbstractHeapType, Error> {
+        Ok(AbstractHeapType::Func)
+    }
+}
+
 /// Sections of each shape with random sizes, and random modules. Each has its name.
 pub(super) fn generate(random: &mut SplitMix64) -> Vec<(String, Vec<u8>)> {
     type Shape = fn(usize) -> Vec<u8>;
@@ -106,17 +125,12 @@ pub(super) fn generate(random: &mut SplitMix64) -> Vec<(String, Vec<u8>)> {
         let items = typed_blocks(random);
         all.push((items.clone(), text(&items)));
     }
-    let modules = generated_modules::MODULES.iter().enumerate();
-    // Plugins cannot use `externref`.
-    let features = wasmparser::WasmFeatures::WASM3 - wasmparser::WasmFeatures::GC_TYPES;
-    let is_valid = |it: &[u8]| {
-        let mut validator = wasmparser::Validator::new_with_features(features);
-        validator.validate_all(it).is_ok()
-    };
-    let modules: Vec<_> = modules.filter(|it| is_valid(it.1)).collect();
     for _ in 0..6 {
-        let (number, binary) = modules[random.next_u32() as usize % modules.len()];
-        all.push((format!("random module {number}"), module(binary)));
+        let number = random.next_u32() as usize % MODULES.len();
+        let mut fitted = Module::new();
+        let parsed = OnlyFuncref.parse_core_module(&mut fitted, Parser::new(0), MODULES[number]);
+        parsed.unwrap();
+        all.push((format!("random module {number}"), module(&fitted.finish())));
     }
     all
 }

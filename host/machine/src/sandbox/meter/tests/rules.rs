@@ -24,7 +24,7 @@ const CALLS: &[(&str, u64, u64)] = &[
     ("(block (br_on_null 0 (ref.null func)) drop)", 4, 1),
     ("(drop (block (result funcref) (br_on_non_null 0 (ref.func $empty)) (ref.null func)))", 4, 1),
     ("(drop (block (result funcref) (br_on_cast 0 funcref funcref (ref.null func))))", 4, 1),
-    ("(drop (block (result funcref) (br_on_cast_fail 0 funcref nullfuncref (ref.func $empty))))", 4, 1),
+    ("(drop (block (result funcref) (br_on_cast_fail 0 funcref (ref func) (ref.null func))))", 4, 1),
     ("(loop (br_if 0 (local.tee 0 (i32.sub (local.get 0) (i32.const 1)))))", 17, 11),
     ("(call $empty)", 4, 3),
     ("(call_indirect (i32.const 0))", 5, 4),
