@@ -152,7 +152,7 @@ fn an_endless_compilation_holds_up_no_rollback_no_other_file_and_no_stop() {
         ensure!(told == "installed: tally 1.0.0", "{told}");
         wait_ended(compiler)?;
 
-        plugin(cluster, &["remove", "tally", "--purge", "--yes"])?.ok()?;
+        plugin(cluster, &["remove", "tally", "--purge"])?.ok()?;
         let (mut install, compiler) = freeze(cluster)?;
         cluster.node(1)?.stop(WAIT_TIMEOUT)?;
         install.kill()?;

@@ -47,10 +47,10 @@ pub(super) fn elements(count: usize) -> Vec<u8> {
     text(&format!("(func) (elem func {})", "0 ".repeat(count)))
 }
 
-/// A number up to `max`. Each number of digits is equally likely.
+/// A number between the square root of `max`, and `max`.
 fn size(random: &mut SplitMix64, max: usize) -> usize {
     let share = f64::from(random.next_u32()) / f64::from(u32::MAX);
-    (max as f64).powf(share) as usize
+    (max as f64).powf(f64::midpoint(share, 1.0)) as usize
 }
 
 /// Blocks whose parameter is a subtype of their result, in a random order.
