@@ -175,9 +175,11 @@ fn an_empty_value_in_the_file_is_refused_or_means_none() {
                 error.to_string().starts_with(&format!("--{key}: ")),
                 "{key}: {error}"
             ),
+            // The node's start refuses it, when it opens the archive.
+            Ok(_) if key == "backup-to" => {}
             Ok(config) => {
-                let lists = ["cors", "join", "jwt-claim", "plugin", "token"];
-                assert!(lists.contains(&key), "{key}");
+                let is_list = matches!(argument.get_action(), clap::ArgAction::Append);
+                assert!(is_list || key == "token", "{key}");
                 assert_eq!(format!("{config:?}"), format!("{:?}", parse(&[]).unwrap()));
             }
         }
