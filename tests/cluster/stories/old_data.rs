@@ -242,32 +242,6 @@ fn one_node_of_af22b3f_is_recovered_into_a_new_cluster() {
     });
 }
 
-#[test]
-fn a_snapshot_of_a_stopped_node_of_af22b3f_leaves_its_state_in_format_1() {
-    story_with(&[], 0, |cluster| {
-        unpack(cluster, "af22b3f")?;
-        let directory = cluster.data().join("node-1");
-        let state = std::fs::read(directory.join("state.redb"))?;
-        let engine = std::sync::Arc::new(Engine::new()?.with_user_cache());
-        let last = hostd_backup::Survivor::examine(&directory, 1, engine)?.last;
-        let backup = cluster.directory().join("backup.hostd");
-        std::fs::remove_file(&backup)?;
-        let mut command = Command::new(&cluster.artifacts.hostd);
-        command.args(["recover-entry", "--node-id=1", &format!("--before={last}")]);
-        command.arg("--data").arg(cluster.data());
-        let output = command.arg("--snapshot").arg(&backup).output()?;
-        ensure!(output.status.success(), "{output:?}");
-        ensure!(std::fs::read(directory.join("state.redb"))? == state);
-        ensure!(std::fs::read(&backup)?.starts_with(b"HOSTDSNP\x02\0\0\0"));
-        let restored = restore(cluster)?;
-        line_is(
-            &mut Resp::to(&restored, 1)?,
-            "MGET key:1 key:399",
-            r#"["value-1" "value-399"]"#,
-        )
-    });
-}
-
 /// Calls and their replies on the data of 831100d. `bank` is a plugin made with that commit's SDK.
 const VALUES_OF_831100D: &[(&str, &str)] = &[
     ("pexpiretime session:1", "4102444800000"),
@@ -660,6 +634,28 @@ fn data_and_backup_of_a8cfe39_are_whole() {
         cluster.wait_voters(3)?;
         cluster.compare_digests()?;
         Ok(())
+    });
+}
+
+#[test]
+fn a_snapshot_of_a_stopped_node_of_a8cfe39_leaves_its_state_in_format_1() {
+    story_with(&[], 0, |cluster| {
+        unpack(cluster, "a8cfe39")?;
+        let directory = cluster.data().join("node-1");
+        let state = std::fs::read(directory.join("state.redb"))?;
+        let engine = std::sync::Arc::new(Engine::new()?.with_user_cache());
+        let last = hostd_backup::Survivor::examine(&directory, 1, engine)?.last;
+        let backup = cluster.directory().join("backup.hostd");
+        std::fs::remove_file(&backup)?;
+        let mut command = Command::new(&cluster.artifacts.hostd);
+        command.args(["recover-entry", "--node-id=1", &format!("--before={last}")]);
+        command.arg("--data").arg(cluster.data());
+        let output = command.arg("--snapshot").arg(&backup).output()?;
+        ensure!(output.status.success(), "{output:?}");
+        ensure!(std::fs::read(directory.join("state.redb"))? == state);
+        ensure!(std::fs::read(&backup)?.starts_with(b"HOSTDSNP\x02\0\0\0"));
+        let restored = restore(cluster)?;
+        line_is(&mut Resp::to(&restored, 1)?, "STRLEN wide", ":300003")
     });
 }
 
