@@ -167,11 +167,17 @@ fn append(
     changed: &[&LazyChanged],
 ) -> Result<(), Fault> {
     let chunk = sealed(changed);
+    // A chunk of exactly one piece gets no empty second one, because `read_chunk` ends at the first.
+    let step = if chunk.len() > PIECE_BYTES {
+        PIECE_BYTES
+    } else {
+        chunk.len() + 1
+    };
     // The last piece may be empty.
-    for start in (0..=chunk.len()).step_by(PIECE_BYTES) {
+    for start in (0..=chunk.len()).step_by(step) {
         table.insert(
             head.next,
-            &chunk[start..chunk.len().min(start + PIECE_BYTES)],
+            &chunk[start..chunk.len().min(start + step)],
         )?;
         head.next += 1;
     }
