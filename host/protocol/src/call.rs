@@ -12,15 +12,6 @@ use crate::Once;
 /// Arguments that a call may have.
 pub const ARGUMENTS_MAX: usize = 262_144;
 
-/// The most arguments of a call that all nodes of a cluster with this version can decode.
-pub fn arguments_max(version: u32) -> usize {
-    if version >= crate::cluster_version::VERSION_MANY_ARGUMENTS {
-        ARGUMENTS_MAX
-    } else {
-        65_536
-    }
-}
-
 /// A call of a plugin's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {

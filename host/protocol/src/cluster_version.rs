@@ -78,8 +78,6 @@ pub const VERSION_DATABASES: u32 = 11;
 
 /// Schemas count: arguments and upgrades are checked, and plugins can have tables.
 pub const VERSION_SCHEMA: u32 = 12;
-/// The log can have [attempts](crate::Once::into_attempt) of blocking commands.
-pub const VERSION_ATTEMPTS: u32 = 12;
 /// A timer whose handler fails is kept, and can run again.
 pub const VERSION_FAILED_TIMERS: u32 = 12;
 /// Plugins can call each other, and no client has an identity that begins with `plugin:`.
@@ -96,8 +94,6 @@ pub const VERSION_FREE_TOMBSTONES: u32 = 12;
 pub const VERSION_PACKED_CALLS: u32 = 12;
 /// The numbers of a restored cluster's sessions skip as its log indexes do.
 pub const VERSION_SKIPPED_SESSIONS: u32 = 12;
-/// A call can have [`ARGUMENTS_MAX`](crate::ARGUMENTS_MAX) arguments.
-pub const VERSION_MANY_ARGUMENTS: u32 = 12;
 
 /// There are exact rules, and a refusal advises no rule that allows more than was refused.
 pub const VERSION_EXACT_RULES: u32 = 13;
@@ -114,10 +110,6 @@ pub const VERSION_PROVIDERS: u32 = 13;
 pub const VERSION_BACKUP: u32 = 13;
 /// A due timer that nothing handles is kept.
 pub const VERSION_UNHANDLED_TIMERS: u32 = 13;
-/// A follower tells the leader the address of a visitor that writes.
-pub const VERSION_VISITOR_WRITES: u32 = 13;
-/// A snapshot between nodes resumes where it broke.
-pub const VERSION_RESUMED_SNAPSHOTS: u32 = 13;
 /// Plugins can import `tables`, and operators can write rows.
 pub const VERSION_TABLES: u32 = 13;
 /// Calls go through a plugin's shared buffer, if it has one.
@@ -130,25 +122,15 @@ pub const VERSION_REQUEST_SCOPE: u32 = 13;
 pub const VERSION_SHORT_KEYS: u32 = 13;
 /// Endpoints can have secret URLs, OAuth2 and other idempotency headers.
 pub const VERSION_ENDPOINT_OPTIONS: u32 = 13;
-/// Snapshots and verifications report their progress, and snapshot files are compressed.
-pub const VERSION_PROGRESS: u32 = 13;
-/// Nodes search their logs and read the past.
-pub const VERSION_PAST: u32 = 13;
-/// Nodes gather plugins' profiles and logs, and list pending timers.
-pub const VERSION_DIAGNOSTICS: u32 = 13;
 
 /// The ready requests of the outbox are sorted into flows.
 pub const VERSION_FAIR_OUTBOX: u32 = 14;
 /// In a migration that begins in it, values are lost if they become NaN, another placeholder, or one constant.
 pub const VERSION_WIPES: u32 = 14;
-/// All nodes can tell what a whole transaction has changed, which its undo needs.
-pub const VERSION_TRANSACTION_EFFECTS: u32 = 14;
 /// Fuel bounds the background work of an entry, steps that keep failing are delayed, and those of jobs are counted.
 pub const VERSION_TURNS: u32 = 14;
 /// The memory of a plugin that asks for it is reset after each call.
 pub const VERSION_RESET: u32 = 14;
-/// The key of a delivery from GitHub has its id, so that an event can recur.
-pub const VERSION_DELIVERY_IDS: u32 = 14;
 /// A field in the body of a delivery fills one that its type spells in another way.
 pub const VERSION_FIELD_SPELLINGS: u32 = 14;
 /// Plugins can import `settings`, and operators can change them.
@@ -202,9 +184,6 @@ pub const VERSION_SECRET_BYTES: u32 = 15;
 /// A removed plugin keeps its whole schema, against which the next version is checked. A node's start does not install it again.
 pub const VERSION_LASTING_REMOVAL: u32 = 16;
 
-/// Nodes that support it send each other their status in the [tagged encoding](crate::tagged).
-pub const VERSION_TAGGED_STATUS: u32 = 16;
-
 /// The claims, the login and the verified passwords of a [caller](crate::Principal) are fields, and no parts of its name.
 pub const VERSION_TYPED_CALLERS: u32 = 16;
 
@@ -215,9 +194,6 @@ pub const VERSION_STEPS: u32 = 16;
 /// A plugin can be strict, so that its likely mistakes fail the call. For all plugins, a loop gets each row
 /// once, `next-id` skips the keys that are taken, and routes take no NaN.
 pub const VERSION_STRICT: u32 = 16;
-
-/// Nodes ask each other for the traces of requests, and the leader tells a follower what its clients' writes have cost.
-pub const VERSION_TRACES: u32 = 16;
 
 /// Plugins can import `queries`. A query over an index reads no row if the index has all wanted fields. A plugin that keeps its memory
 /// can reply in the value encoding.

@@ -65,7 +65,7 @@ pub mod verify;
 pub mod watch;
 pub mod zones;
 
-pub use call::{ARGUMENTS_MAX, Call, Consistency, arguments_max};
+pub use call::{ARGUMENTS_MAX, Call, Consistency};
 pub use caller::Principal;
 pub use cluster_version::EngineIdentity;
 pub use decoder::EntryDecoder;

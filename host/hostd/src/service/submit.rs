@@ -15,8 +15,8 @@ use hostd_gateway::{CallResult, Caller, Credential, Mode, Submission, Submitted}
 use hostd_machine::policy::{Action, allows, judge_trigger};
 use hostd_machine::{QueryTime, View};
 use hostd_protocol::{
-    ARGUMENTS_MAX, CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal,
-    Rejection, RejectionCode, Reply, hex,
+    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal, Rejection,
+    RejectionCode, Reply, hex,
 };
 use hostd_replica::Writer;
 use hostd_schema::{DeliveryKey, ResolvedCall};
@@ -620,10 +620,6 @@ fn check_call(
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
     command.spec.check_body(arguments)?;
-    if arguments.len() > ARGUMENTS_MAX {
-        let message = format!("there are more than {ARGUMENTS_MAX} arguments");
-        return Err(Rejection::new(RejectionCode::TooLarge, message).into());
-    }
     if call.call.once.as_ref().is_some_and(Once::is_attempt) {
         let message = "a client cannot send the request id of an attempt";
         return Err(failure(FailureCode::InvalidArgument, message));

@@ -1,4 +1,6 @@
 //! Every operation, declared once. A change that is both a request and a command has one function for the two.
+//!
+//! The features up to cluster version 16 are only for the machine, which rejects a command in an old log if the version lacks it.
 
 // A wildcard would give a new operation the right of another one.
 #![deny(clippy::wildcard_enum_match_arm)]
@@ -53,25 +55,9 @@ pub const EXACT_RULES: Feature = Feature {
     lack: "knows no exact rules",
 };
 
-/// Snapshots and verifications that report their progress and have no deadline, and compressed snapshot files.
-pub const PROGRESS: Feature = Feature {
-    version: since::VERSION_PROGRESS,
-    lack: "reports no progress",
-};
-
-const FAILED_TIMERS: Feature = Feature {
-    version: since::VERSION_FAILED_TIMERS,
-    lack: "does not keep failed timers",
-};
-
 const MIGRATIONS: Feature = Feature {
     version: since::VERSION_ACCOUNTING,
     lack: "cannot check or cancel a migration",
-};
-
-const TRACES: Feature = Feature {
-    version: since::VERSION_TRACES,
-    lack: "keeps no traces of requests",
 };
 
 const STEPS: Feature = Feature {
@@ -87,16 +73,6 @@ const VERDICTS: Feature = Feature {
 const ERASURE: Feature = Feature {
     version: since::VERSION_ERASURE,
     lack: "does not erase deleted data",
-};
-
-const PROFILE: Feature = Feature {
-    version: since::VERSION_DIAGNOSTICS,
-    lack: "does not profile plugins",
-};
-
-const PLUGIN_LOGS: Feature = Feature {
-    version: since::VERSION_DIAGNOSTICS,
-    lack: "does not gather the logs of plugins",
 };
 
 const BULK: Feature = Feature {
@@ -163,7 +139,7 @@ impl Request {
             Self::Raft => declare(Observe, Read, "cluster").local().vital(),
             Self::Metrics => declare(Observe, Read, "metrics").local().vital(),
             Self::Plugins => declare(Observe, Read, "plugin list"),
-            Self::Endpoints => declare(Observe, Read, "endpoint list").since(OUTBOX),
+            Self::Endpoints => declare(Observe, Read, "endpoint list"),
             Self::EndpointOptions => declare(Observe, Read, "endpoint list"),
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
@@ -172,7 +148,7 @@ impl Request {
             // As for a scan of a read snapshot, the node checks the owner and the rule `admin` itself.
             Self::Audit(_) => declare(Enter, ReadOnce, "plugin audit"),
             Self::WriteRows(request) => write_rows(request),
-            Self::Feed(query) => declare(Administer, Read, query.audit()).since(TABLES),
+            Self::Feed(query) => declare(Administer, Read, query.audit()),
             // The dashboard polls it.
             Self::TableSizes { .. } => declare(Administer, Read, "data").unaudited(),
             Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
@@ -192,13 +168,11 @@ impl Request {
             Self::Backoffs => status(),
             Self::PluginLogs(query) => {
                 let words = format!("plugin logs {}", shortened(&query.plugin, 64));
-                declare(Administer, Read, words).since(PLUGIN_LOGS)
+                declare(Administer, Read, words)
             }
-            Self::Traces(_) => declare(Administer, Read, "trace")
-                .since(TRACES)
-                .without_quorum(),
-            Self::Profile => declare(Administer, Read, "plugin profile").since(PROFILE),
-            Self::Outbox(_) => declare(Administer, Read, "outbox list").since(OUTBOX),
+            Self::Traces(_) => declare(Administer, Read, "trace").without_quorum(),
+            Self::Profile => declare(Administer, Read, "plugin profile"),
+            Self::Outbox(_) => declare(Administer, Read, "outbox list"),
             Self::Token(TokenRequest::List) => declare(Administer, Read, "token list"),
 
             Self::Token(TokenRequest::Change(change)) => token(change),
@@ -210,15 +184,13 @@ impl Request {
             Self::UpdateZones(data) => zones(&data.version),
             Self::Settings { plugin } => {
                 let words = format!("plugin settings {}", shortened(plugin, 64));
-                declare(Administer, Read, words).since(SETTINGS)
+                declare(Administer, Read, words)
             }
             Self::ChangeSettings(change) => settings(change),
             Self::ChangeTimers(change) => timers(change),
             Self::CancelJobs(jobs) => cancel_jobs(jobs),
             Self::EndLogins(logins) => end_logins(logins),
-            Self::KeptRows => declare(Administer, Read, "table kept")
-                .since(BULK)
-                .unaudited(),
+            Self::KeptRows => declare(Administer, Read, "table kept").unaudited(),
             Self::Bulk(change) => bulk(change),
             Self::ChangeOutbox(change) => outbox(change),
             Self::Deploy { request, .. } => deploy(request),
@@ -345,7 +317,7 @@ fn settings(change: &SettingsChange) -> Operation {
 /// With the confirmed items, but without their values.
 fn deploy(request: &DeployRequest) -> Operation {
     let name = shortened(&request.application.name, 64);
-    planned(&format!("deploy {name}"), request.confirmation.as_ref()).since(DEPLOYS)
+    planned(&format!("deploy {name}"), request.confirmation.as_ref())
 }
 
 fn rollback(request: &RollbackRequest) -> Operation {
@@ -354,7 +326,7 @@ fn rollback(request: &RollbackRequest) -> Operation {
         Subject::Application(name) => format!("rollback {}", shortened(name, 64)),
         Subject::Plugin(name) => format!("rollback of the deploy of {}", shortened(name, 64)),
     };
-    planned(&words, request.confirmation.as_ref()).since(STEPS)
+    planned(&words, request.confirmation.as_ref())
 }
 
 /// A request for a plan, or its confirmation.
@@ -455,17 +427,17 @@ fn read_rows(request: &ReadRequest) -> Operation {
         "read tables{at}{secrets}: {}",
         shortened(&open.purpose, 200)
     );
-    declare(Administer, ReadOnce, words).since(TABLES)
+    declare(Administer, ReadOnce, words)
 }
 
 fn write_rows(request: &WriteRequest) -> Operation {
-    let read = |words: String| declare(Administer, Read, words).since(TABLES);
+    let read = |words: String| declare(Administer, Read, words);
     match request {
         WriteRequest::Write(write) => rows(write),
         WriteRequest::Check(write) => read(format!("{} (check)", rows(write).audit)),
         WriteRequest::Edit(edit, once) => {
             let retry = once.as_ref().map_or(ChangeOnce, |_| Idempotent);
-            declare(Administer, retry, edit.audit()).since(TABLES)
+            declare(Administer, retry, edit.audit())
         }
         WriteRequest::Preview(edit) if edit.action == Action::Get => read(edit.audit()),
         WriteRequest::Preview(edit) => read(format!("{} (check)", edit.audit())),
@@ -649,7 +621,7 @@ fn policy(change: &PolicyChange) -> Operation {
         lines.join("; ")
     };
     // Nobody keeps access because a disk is full. A revoked certificate takes a short row, once for each client.
-    let operation = match change {
+    match change {
         PolicyChange::Allow(rules) => admin("policy allow", "allow", &list(rules)),
         PolicyChange::Revoke(rules) => admin("policy revoke", "revoke", &list(rules)).on_low_disk(),
         PolicyChange::PutUser { name, .. } => admin("user add", "put-user", name),
@@ -657,25 +629,18 @@ fn policy(change: &PolicyChange) -> Operation {
             admin("user remove", "remove-user", name).on_low_disk()
         }
         PolicyChange::RevokeCertificates { name } => {
-            admin("pki revoke", "revoke-certificates", name)
-                .since(CERTIFICATES)
-                .on_low_disk()
+            admin("pki revoke", "revoke-certificates", name).on_low_disk()
         }
         PolicyChange::AcceptCertificates { name } => {
-            admin("pki revoke --undo", "accept-certificates", name).since(CERTIFICATES)
+            admin("pki revoke --undo", "accept-certificates", name)
         }
-    };
-    if change.has_exact_rules() {
-        return operation.since(EXACT_RULES);
     }
-    operation
 }
 
 fn timers(change: &TimerChange) -> Operation {
     let details = format!("{} {}", change.verb(), change.subject());
-    let operation = declare(Administer, ChangeOnce, format!("timer {details}"))
-        .shown_as("timer", details)
-        .since(FAILED_TIMERS);
+    let operation =
+        declare(Administer, ChangeOnce, format!("timer {details}")).shown_as("timer", details);
     match change.action {
         TimerAction::Retry => operation,
         TimerAction::Drop => operation.on_low_disk(),
