@@ -1,10 +1,10 @@
-//! Adds a hint to the errors of calls: commands with similar names, or the limit that was exceeded.
+//! Adds a hint to the errors of calls: commands with similar names.
 
 use std::time::Duration;
 
 use hostd_client::Client;
-use hostd_protocol::cause::{OverLimit, RejectionCause};
-use hostd_protocol::{CallError, Limits, PluginDescription, PluginInfo, Rejection, RejectionCode};
+use hostd_protocol::cause::RejectionCause;
+use hostd_protocol::{CallError, PluginDescription, Rejection, RejectionCode};
 use tokio::time::timeout;
 
 /// How long to ask the cluster for a hint. After that, the error is printed without one.
@@ -39,10 +39,6 @@ pub(crate) async fn after_call(
             }
             Some(format!("{}; {advice}", rejection.message))
         }
-        RejectionCode::TooLarge => match timeout(ADVICE_TIMEOUT, client.plugins()).await {
-            Ok(Ok((plugins, limits))) => with_limit(&rejection, &plugins, &limits, plugin, command),
-            _ => None,
-        },
         _ => None,
     };
     let message = message.unwrap_or(rejection.message);
@@ -135,47 +131,6 @@ pub(crate) fn closest(typed: &str, names: impl Iterator<Item = String>) -> Vec<S
     found.into_iter().map(|(_, name)| name).collect()
 }
 
-/// The message of an error about a size, with the value of the limit.
-fn with_limit(
-    rejection: &Rejection,
-    plugins: &[PluginInfo],
-    cluster: &Limits,
-    plugin: Option<&str>,
-    command: &str,
-) -> Option<String> {
-    use OverLimit::{EventBytes, Events, Key, TimerId, Value};
-    let reason = OverLimit::of(rejection)?;
-    let limit = reason.limit();
-    // The other messages have the value. Newer nodes add it to these too.
-    if !matches!(reason, Key | TimerId | Value | Events | EventBytes)
-        || rejection.message.contains(limit)
-    {
-        return None;
-    }
-    let (plugin, command) = match (plugin, command.split_once('.')) {
-        (None, Some((plugin, command))) => (Some(plugin), command),
-        (plugin, _) => (plugin, command),
-    };
-    let has_command = |info: &&PluginInfo| {
-        let of_plugin = plugin.is_none_or(|plugin| plugin.eq_ignore_ascii_case(&info.name));
-        let description = info.description.as_ref().filter(|_| of_plugin);
-        description.is_some_and(|description| {
-            let mut commands = description.commands.iter();
-            commands.any(|known| known.name.eq_ignore_ascii_case(command))
-        })
-    };
-    let own = plugins.iter().find(has_command).and_then(|info| {
-        let mut limits = info.limits.iter();
-        limits
-            .find(|(name, _)| name == limit)
-            .map(|(_, value)| *value)
-    });
-    let value = own.or_else(|| cluster.get(limit))?;
-    Some(format!(
-        "{reason}: {limit} is {value}; `hostctl plugin limits` shows all limits"
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -190,18 +145,5 @@ mod tests {
         assert_eq!(find("xet"), ["get", "set"]);
         assert!(find("nonsense").is_empty());
         assert!(find("").is_empty());
-    }
-
-    #[test]
-    fn a_refusal_for_size_names_the_limit() {
-        let cluster = Limits::default();
-        let too_large = |message| Rejection::new(RejectionCode::TooLarge, message);
-        let refused = too_large("a value is over the limit; see elsewhere");
-        let message = with_limit(&refused, &[], &cluster, None, "kv.set").unwrap();
-        assert!(message.starts_with("a value is over the limit: value_bytes_max is 8388608;"));
-        assert_eq!(
-            with_limit(&too_large("too long"), &[], &cluster, None, "set"),
-            None
-        );
     }
 }

@@ -175,10 +175,7 @@ fn append(
     };
     // The last piece may be empty.
     for start in (0..=chunk.len()).step_by(step) {
-        table.insert(
-            head.next,
-            &chunk[start..chunk.len().min(start + step)],
-        )?;
+        table.insert(head.next, &chunk[start..chunk.len().min(start + step)])?;
         head.next += 1;
     }
     head.bytes += chunk.len() as u64;

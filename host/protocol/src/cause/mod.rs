@@ -285,8 +285,6 @@ pub enum FailureCause<'a> {
     /// An activation or a dry run waits for a compilation on these nodes, such as `nodes 1, 3`. The compilation goes on, and
     /// nothing else was done: send the request again.
     StillCompiling(&'a str),
-    /// What nodes of hostd 0.2.0 and before answer the leader while they compile.
-    BusyCompiling,
     /// The node is taking another snapshot.
     SnapshotInProgress,
     /// The newest snapshot has the current state.
@@ -304,8 +302,7 @@ impl<'a> FailureCause<'a> {
         match failure.code {
             FailureCode::Overloaded => match message.strip_prefix("still compiling") {
                 Some(rest) => Some(Self::StillCompiling(rest.trim_start_matches(" on "))),
-                None => after("it is busy compiling", Self::BusyCompiling)
-                    .or(after("in progress", Self::SnapshotInProgress)),
+                None => after("in progress", Self::SnapshotInProgress),
             },
             FailureCode::InvalidArgument => {
                 after("nothing new to snapshot", Self::NothingNewToSnapshot)
@@ -330,9 +327,6 @@ impl From<FailureCause<'_>> for Failure {
         match cause {
             FailureCause::StillCompiling(nodes) => {
                 Self::new(Overloaded, format!("still compiling on {nodes}"))
-            }
-            FailureCause::BusyCompiling => {
-                Self::new(Overloaded, "it is busy compiling other versions")
             }
             FailureCause::SnapshotInProgress => Self::new(
                 Overloaded,

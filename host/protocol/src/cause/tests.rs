@@ -119,10 +119,6 @@ fn failures_keep_their_wording_and_are_read_back() {
             "overloaded: still compiling on nodes 1, 3",
         ),
         (
-            FailureCause::BusyCompiling,
-            "overloaded: it is busy compiling other versions",
-        ),
-        (
             FailureCause::SnapshotInProgress,
             "overloaded: in progress: this node is taking one; ask again when it is done",
         ),

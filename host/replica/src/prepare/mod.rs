@@ -318,7 +318,7 @@ fn still_compiling(nodes: &[NodeId]) -> Failure {
 fn is_compiling(failure: &Failure) -> bool {
     matches!(
         FailureCause::of(failure),
-        Some(FailureCause::StillCompiling(_) | FailureCause::BusyCompiling)
+        Some(FailureCause::StillCompiling(_))
     )
 }
 
