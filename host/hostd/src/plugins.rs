@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hostd_install::{Location, locate_plugin};
-use hostd_machine::{Engine, Plugin, View};
+use hostd_machine::{CompileError, Engine, Plugin, PluginError, View};
 use hostd_protocol::slow_command::delay_by;
 use hostd_protocol::{Command, Limits, PluginInfo, hex};
 use hostd_replica::Replica;
@@ -54,19 +54,19 @@ pub(crate) fn read_plugin(path: &Path) -> Result<Vec<u8>, ConfigError> {
 
 /// Reads and compiles every file, so that a bad one is reported before anything starts.
 pub fn load(engine: &Engine, paths: &[PathBuf]) -> Result<Vec<PluginFile>, ConfigError> {
-    paths
-        .iter()
-        .map(|path| {
-            let (component, plugin) = engine
-                .compile_file(read_plugin(path)?)
-                .map_err(|error| ConfigError::plugin(path, error))?;
-            Ok(PluginFile {
-                path: path.clone(),
-                component,
-                plugin,
-            })
-        })
-        .collect()
+    let load = |path: &PathBuf| {
+        compile(engine, path, read_plugin(path)?).map_err(|error| ConfigError::plugin(path, error))
+    };
+    paths.iter().map(load).collect()
+}
+
+fn compile(engine: &Engine, path: &Path, file: Vec<u8>) -> Result<PluginFile, CompileError> {
+    let (component, plugin) = engine.compile_file(file)?;
+    Ok(PluginFile {
+        path: path.into(),
+        component,
+        plugin,
+    })
 }
 
 /// As [`load`], and says in the log which file takes long.
@@ -80,11 +80,13 @@ pub(crate) async fn load_with_progress(
     for path in paths {
         progress.work("compiling the plugin", path);
         let (result, loaded) = oneshot::channel();
-        let (engine, one) = (Arc::clone(engine), [path.clone()]);
+        let (engine, one) = (Arc::clone(engine), path.clone());
         // Not a thread of the runtime, which would wait for it when the node is stopped.
         std::thread::Builder::new()
             .name("compile".into())
-            .spawn(move || drop(result.send(load(&engine, &one))))?;
+            .spawn(move || {
+                drop(result.send(read_plugin(&one).map(|file| compile(&engine, &one, file))));
+            })?;
         let panicked = |_| StartError::Fault("the thread that compiled has panicked".into());
         let explain = |error| match error {
             ConfigError::Plugin { path, detail } if has_state && !path.exists() => {
@@ -95,7 +97,16 @@ pub(crate) async fn load_with_progress(
             }
             error => error,
         };
-        files.extend(loaded.await.map_err(panicked)?.map_err(explain)?);
+        match loaded.await.map_err(panicked)?.map_err(explain)? {
+            Ok(file) => files.push(file),
+            // The cluster may have it already, and then the limits of a new file must not keep this node from starting.
+            Err(CompileError::Plugin(error @ PluginError::Compiler(_))) if has_state => {
+                let (file, error) = (path.display(), error.to_string());
+                tracing::error!(%file, error, "this file of --plugin is not installed");
+            }
+            Err(CompileError::Plugin(error)) => return Err(ConfigError::plugin(path, error).into()),
+            Err(CompileError::Fault(fault)) => return Err(fault.into()),
+        }
     }
     Ok(files)
 }

@@ -113,6 +113,29 @@ fn a_component_that_needs_gigabytes_is_refused_by_nodes_and_by_hostctl() {
 }
 
 #[test]
+fn a_file_beyond_the_limits_keeps_only_a_new_node_from_starting() {
+    story_with(&["ticket"], 1, |cluster| {
+        let component = [fs::read(fixture("tally")?)?, shapes::elements(1_000_000)].concat();
+        let file = write(cluster, "elements", &component)?;
+        let mut launch = cluster.launch_joining(2)?;
+        launch.plugins.push(file.clone());
+        let new = cluster.spawn(launch)?;
+        ensure!(new.wait_exit(WAIT_TIMEOUT)? == Some(2));
+        ensure!(new.log_since_start().contains("the compiler needed more"));
+        cluster.forget(2);
+
+        let node = cluster.node(1)?;
+        node.stop(WAIT_TIMEOUT)?;
+        node.launch.plugins.push(file);
+        cluster.restart(1)?;
+        let log = cluster.node(1)?.log_since_start();
+        ensure!(log.contains("the compiler needed more"), "{log}");
+        ensure!(cluster.hostctl().call(&["ticket"])? == "1");
+        Ok(())
+    });
+}
+
+#[test]
 fn a_crash_of_any_nodes_compiler_refuses_the_file_until_it_is_tried_again() {
     story(3, |cluster| {
         let (load, file) = (Load::start(cluster)?, slow_tally(cluster)?);

@@ -77,9 +77,11 @@ impl Source {
 
     /// What is wrong with the queries of its component, each with its line in the sources.
     pub(super) fn query_problems(&self, engine: &Engine, component: &[u8]) -> Vec<String> {
+        let Origin::Directory(_) = self.origin else {
+            return Vec::new();
+        };
         let problems = engine.inspect(component).unwrap_or_default().problems;
-        let (Origin::Directory(_), [PluginError::Query(first), ..]) = (self.origin, &problems[..])
-        else {
+        let [PluginError::Query(first), ..] = &problems[..] else {
             return Vec::new();
         };
         let all = std::iter::once(&**first).chain(&first.further);

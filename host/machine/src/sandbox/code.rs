@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use wasmtime::component::{Component, InstancePre, Linker};
 
+use super::code_cache::CodeCache;
 use super::compiler::{self, Artifact, Attempt, Input};
 use super::errors::own_fault;
 use super::host::HostState;
 use super::source_lines::SourceLines;
-use super::{CompileError, Engine, PluginError};
+use super::{CompileError, PluginError};
 
 /// From this size on, the log says that a component is compiled: a start or a snapshot may wait for it.
 const LARGE_BYTES: usize = 4 << 20;
@@ -33,11 +34,11 @@ impl Unlinked {
     /// Reads a file's code from the cache, or compiles it.
     #[expect(unsafe_code, reason = "it vouches for native code")]
     pub(super) fn new(
-        engine: &Engine,
+        wasmtime: &wasmtime::Engine,
+        cache: Option<&CodeCache>,
         file: &[u8],
         attempt: Attempt<'_>,
     ) -> Result<Self, CompileError> {
-        let (wasmtime, cache) = (&engine.wasmtime, engine.code_cache.as_deref());
         if let Some(artifact) = cache.and_then(|cache| cache.artifact(wasmtime, file)) {
             // SAFETY: the cache returns only what it has got below.
             match unsafe { Self::load(wasmtime, &artifact) } {

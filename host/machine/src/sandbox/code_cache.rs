@@ -193,7 +193,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::sandbox::code::Unlinked;
     use crate::sandbox::compiler::Attempt;
 
     const COMPONENT: &[u8] = b"\0asm\x0d\0\x01\0";
@@ -204,7 +203,7 @@ mod tests {
     }
 
     fn compile(engine: &crate::Engine, component: &[u8]) -> Vec<u8> {
-        let code = Unlinked::new(engine, component, Attempt::Committed).unwrap();
+        let code = engine.unlinked(component, Attempt::Committed).unwrap();
         code.component.serialize().unwrap()
     }
 

@@ -12,10 +12,9 @@ use hostd_schema::{
 };
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, Lift};
-use wit_component_pinned::ComponentEncoder;
 
 use super::code::{Runnable, Unlinked};
-use super::compiler::{Attempt, validate};
+use super::compiler::{self, Attempt};
 use super::errors::sorted;
 use super::imports::{self, Imports};
 use super::probe::{ask, describe};
@@ -71,17 +70,7 @@ impl Plugin {
     /// Makes a component of a file's bytes. A core module with the metadata of the plugin world is wrapped. A component stays as
     /// it is: validating can take long, and so is left to the compiler's process.
     pub fn component_bytes(file: &[u8]) -> Result<Vec<u8>, PluginError> {
-        if Parser::is_component(file) {
-            return Ok(file.to_vec());
-        }
-        validate(file)?;
-        let encode = || {
-            ComponentEncoder::default()
-                .module(file)?
-                .validate(true)
-                .encode()
-        };
-        encode().map_err(|error| PluginError::CoreModule(format!("{error:#}")))
+        compiler::component_bytes(file)
     }
 }
 
@@ -157,6 +146,14 @@ impl Engine {
             memory_bytes_max: self.compiler_bytes_max,
             is_cancelled,
         }
+    }
+
+    pub(super) fn unlinked(
+        &self,
+        file: &[u8],
+        attempt: Attempt<'_>,
+    ) -> Result<Unlinked, CompileError> {
+        Unlinked::new(&self.wasmtime, self.code_cache.as_deref(), file, attempt)
     }
 
     fn compile_as(&self, file: &[u8], attempt: Attempt<'_>) -> Result<Arc<Plugin>, CompileError> {
@@ -252,7 +249,7 @@ impl Engine {
 
     /// Validates, rewrites, compiles and links a component. None of its code runs.
     fn build(&self, file: &[u8], attempt: Attempt<'_>) -> Result<Built, CompileError> {
-        let unlinked = Unlinked::new(self, file, attempt)?;
+        let unlinked = self.unlinked(file, attempt)?;
         let component = &unlinked.component;
         first(name_problems(self, component))?;
         let code = wasi::linker(&self.linker, component)

@@ -9,14 +9,13 @@ use hostd_subprocess::{Failure, Limits, Worker};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use wasmparser::{Parser, Payload, Validator};
+use wit_component_pinned::ComponentEncoder;
 
-use super::engine::{KNOWN_FEATURES, PARTS_MAX, config};
+use super::config::{KNOWN_FEATURES, PARTS_MAX, config};
 use super::errors::is_failed_check;
 use super::incremental::FunctionCache;
 use super::source_lines::{self, SourceLines};
-use super::{
-    CompileError, Plugin, PluginError, compile_cost, features, instance_size, meter, reset,
-};
+use super::{CompileError, PluginError, compile_cost, features, instance_size, meter, reset};
 use crate::Fault;
 
 /// Differs between builds of hostd that can compile a file differently.
@@ -205,8 +204,23 @@ fn resources(error: &impl std::fmt::Display) -> Error {
     Error::Refused(PluginError::Resources(format!("{error:#}")))
 }
 
+/// A component as it is, or a core module wrapped in one.
+pub(super) fn component_bytes(file: &[u8]) -> Result<Vec<u8>, PluginError> {
+    if Parser::is_component(file) {
+        return Ok(file.to_vec());
+    }
+    validate(file)?;
+    let encode = || {
+        ComponentEncoder::default()
+            .module(file)?
+            .validate(true)
+            .encode()
+    };
+    encode().map_err(|error| PluginError::CoreModule(format!("{error:#}")))
+}
+
 /// Refuses a file that is no valid component or core module.
-pub(super) fn validate(file: &[u8]) -> Result<(), PluginError> {
+fn validate(file: &[u8]) -> Result<(), PluginError> {
     if file.is_empty() {
         return Err(PluginError::Empty);
     }
@@ -223,7 +237,7 @@ fn rewrite(file: &[u8]) -> Result<(meter::Metered, bool), PluginError> {
     if Parser::is_component(file) {
         validate(file)?;
     }
-    let component = Plugin::component_bytes(file)?;
+    let component = component_bytes(file)?;
     compile_cost::check(&component)?;
     instance_size::check(&component)?;
     let (may_reset, lines) = outline(&component);

@@ -1,6 +1,5 @@
 //! The node's wasmtime engine, configured so that every node computes the same.
 
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,23 +7,17 @@ use std::time::Duration;
 
 use hostd_protocol::cluster_version::{SUPPORTED, VERSION_OWN_METER};
 use hostd_protocol::{EngineIdentity, Limits};
-use wasmparser::WasmFeatures;
 use wasmtime::component::Linker;
 use wasmtime::{Config, InstanceAllocationStrategy, PoolingAllocationConfig, ProfilingStrategy};
 
 use super::code_cache::CodeCache;
 use super::compiled::Compiled;
+use super::config::{PARTS_MAX, config};
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
-use super::meter::{FEATURES, NATIVE_STACK_BYTES};
 use super::read_memory::ReadMemory;
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
 use super::{Plugin, address_space, imports, instance_size};
 use crate::Fault;
-
-/// The proposals with which a file counts as WebAssembly. Before cluster version 15, the text of a refusal depends on them.
-pub(super) const KNOWN_FEATURES: WasmFeatures = WasmFeatures::WASM3
-    .union(WasmFeatures::COMPONENT_MODEL)
-    .union(WasmFeatures::CM_ASYNC);
 
 /// Linear memory that one instance can have. Replicated limits above this are refused.
 const POOL_MEMORY_BYTES: u64 = 1 << 30;
@@ -42,12 +35,6 @@ const DESCRIBE_INSTANCES: u32 = 4;
 
 /// With so many instances, commands never wait for one. They take 1.3 TiB of addresses.
 const INSTANCES_MAX: u32 = LOG_INSTANCES_MAX + QUERY_INSTANCES_MAX + DESCRIBE_INSTANCES;
-
-/// Core instances, and tables, that one plugin may consist of.
-pub(super) const PARTS_MAX: u32 = 16;
-
-/// Frames of a plugin's stack that are searched for the author's lines.
-const FRAMES_MAX: Option<NonZeroUsize> = NonZeroUsize::new(128);
 
 /// A node's WebAssembly engine and the plugins it has compiled. Clones share them.
 ///
@@ -388,31 +375,6 @@ fn pool(instances: u32) -> PoolingAllocationConfig {
         .table_elements(TYPED_TABLE_ELEMENTS_MAX)
         .max_memory_size(POOL_MEMORY_BYTES as usize);
     pool
-}
-
-/// The settings that all nodes share.
-pub(super) fn config() -> Config {
-    let mut config = Config::new();
-    // Code that is moved out of a loop would run even if its branch is never taken, and so without fuel.
-    // SAFETY: this only turns an optimisation off.
-    #[expect(unsafe_code, reason = "wasmtime offers no other way to set it")]
-    unsafe {
-        config.cranelift_flag_set("enable_licm", "false");
-    }
-    config
-        .max_wasm_stack(NATIVE_STACK_BYTES)
-        .async_stack_size(NATIVE_STACK_BYTES)
-        .cranelift_nan_canonicalization(true)
-        .concurrency_support(false)
-        // `shared_buffer` and `reset` keep addresses in a plugin's memory. With all 4 GiB reserved, it can grow in place.
-        .memory_may_move(false)
-        .memory_reservation(1 << 32)
-        .wasm_features(FEATURES.complement(), false)
-        .wasm_features(FEATURES, true)
-        // With Mach ports, the first write to a protected page would be a trap: see `reset`.
-        .macos_use_mach_ports(false)
-        .wasm_backtrace_max_frames(FRAMES_MAX);
-    config
 }
 
 /// The supported cluster versions, oldest first, for a target of the compiler.

@@ -77,7 +77,7 @@ impl Engine {
     fn look(&self, component: &[u8]) -> Result<Inspection, Fault> {
         let mut found = Inspection::default();
         // If it cannot be compiled, the error of `compile` is the only problem.
-        let code = match Unlinked::new(self, component, self.trial(&|| false)) {
+        let code = match self.unlinked(component, self.trial(&|| false)) {
             Ok(code) => code,
             Err(CompileError::Plugin(_)) => return Ok(found),
             Err(CompileError::Fault(fault)) => return Err(fault),

@@ -10,7 +10,7 @@
 //! | `parts`, `shapes` | what follows from its declarations: what watchers see, and how it stores rows |
 //! | `meter` | counts fuel and stack by hostd's own rules |
 //! | `compat` | what only old logs and installed plugins need |
-//! | `engine`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
+//! | `engine`, `config`, `code`, `compiled`, `code_cache`, `incremental` | wasmtime with the settings that all nodes share, and compiled code |
 //! | `instance`, `shared_buffer` | call a plugin, and pass small data through its memory |
 //! | `reset` | puts an instance back after each call |
 //! | `nested`, `target` | runs a command of another plugin inside the running one |
@@ -30,6 +30,7 @@ mod compile;
 mod compile_cost;
 mod compiled;
 mod compiler;
+mod config;
 mod engine;
 pub(crate) mod errors;
 mod features;

@@ -32,7 +32,7 @@ const LAYERED: [&str; 7] = [
 ];
 
 /// Crates whose first lines say it for all of their modules.
-const FLAT: [&str; 15] = [
+const FLAT: [&str; 14] = [
     "client",
     "host/app",
     "host/pki",
@@ -40,7 +40,6 @@ const FLAT: [&str; 15] = [
     "host/query",
     "host/quic",
     "host/store",
-    "host/subprocess",
     "host/verify",
     "hostctl",
     "tests/history",

@@ -4,7 +4,6 @@ use wit_component::{ComponentEncoder, StringEncoding, embed_component_metadata};
 
 use super::*;
 use crate::Engine;
-use crate::sandbox::code::Unlinked;
 use crate::sandbox::compiler::Attempt;
 use crate::sandbox::errors::sorted;
 use crate::sandbox::probe::Probe;
@@ -44,7 +43,7 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
         .unwrap();
 
     let engine = Engine::new().unwrap();
-    let code = Unlinked::new(&engine, &component, Attempt::Committed).unwrap();
+    let code = engine.unlinked(&component, Attempt::Committed).unwrap();
     let code = code.link(&linker(&engine.linker, &code.component).unwrap());
     let started = sorted(Probe::new(&engine, &code.unwrap())).unwrap();
     started.err().map(|rejection| rejection.message)

@@ -12,7 +12,7 @@ use wasmtime::{Store, Trap};
 
 use super::Stack;
 use crate::Engine;
-use crate::sandbox::code::{Runnable, Unlinked};
+use crate::sandbox::code::Runnable;
 use crate::sandbox::compiler::Attempt;
 use crate::sandbox::host::{Fuel as _, HostState};
 use crate::sandbox::instance::{instantiate, new_store};
@@ -42,7 +42,7 @@ fn module(items: &str) -> Vec<u8> {
 }
 
 fn metered(engine: &Engine, component: &[u8]) -> Runnable {
-    let code = Unlinked::new(engine, component, Attempt::Committed).unwrap();
+    let code = engine.unlinked(component, Attempt::Committed).unwrap();
     code.link(&Linker::new(&engine.wasmtime)).unwrap()
 }
 
