@@ -16,7 +16,6 @@ use std::thread;
 use std::time::Duration;
 
 use hostd_files::system;
-use rustix::time::{ClockId, clock_gettime};
 use thiserror::Error;
 
 /// How often the child compares its usage with its limits, and the parent looks for a cancellation.
@@ -194,7 +193,7 @@ fn exchange(
 fn enforce(limits: Limits) -> ! {
     loop {
         thread::sleep(CHECK_INTERVAL);
-        if clock_gettime(ClockId::ProcessCPUTime).tv_sec as u64 >= limits.cpu_seconds {
+        if system::cpu_time().as_secs() >= limits.cpu_seconds {
             exit(EXIT_TIME);
         }
         if system::resident_bytes() > Some(limits.memory_bytes) {

@@ -54,6 +54,12 @@ pub fn uptime() -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
+/// CPU time of all threads of this process.
+pub fn cpu_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
 /// Converts permission bits for a system call. `mode_t` has 32 bits on Linux and 16 on macOS.
 pub fn mode(bits: u32) -> Mode {
     Mode::from_raw_mode(bits as RawMode)
