@@ -356,7 +356,7 @@ fn format_of(file: impl AsRef<Path>) -> Result<u8> {
 }
 
 #[test]
-fn a_snapshot_is_compressed_unless_its_client_cannot_read_that() {
+fn a_snapshot_is_compressed_and_a_damaged_one_is_not_saved() {
     story(1, |cluster| {
         runtime()?.block_on(async {
             let client = connect(cluster).await?;
@@ -366,10 +366,10 @@ fn a_snapshot_is_compressed_unless_its_client_cannot_read_that() {
             let size_bytes = fs::metadata(&file)?.len();
             ensure!(format_of(&file)? == 2 && saved["size_bytes"] == size_bytes);
 
-            // hostctl 0.3.0 asks so. If it were told that nothing is new, it would download the compressed file.
+            client.call("set", ["key", &"y".repeat(4 << 20)]).await?;
             let node = client.snapshots().await?;
             let old = node.take(WAIT_TIMEOUT).await?;
-            ensure!(format_of(&old.file)? == 1 && old.size_bytes > 4 * size_bytes);
+            ensure!(format_of(&old.file)? == 2 && old.size_bytes < 4 << 20);
             ensure!(node.list().await?.last() == Some(&old));
             let checked = cluster.hostctl().json(&["snapshot", "check", &old.file])?;
             ensure!(checked["rows"] == saved["rows"], "{checked}");
@@ -381,6 +381,7 @@ fn a_snapshot_is_compressed_unless_its_client_cannot_read_that() {
             ensure!(bytes == fs::read(&old.file)?);
 
             // A file that was damaged on the node is not saved.
+            client.call("set", ["key", "z"]).await?;
             let new = node.take_with_progress(WAIT_TIMEOUT, |_| {}).await?;
             let mut bytes = fs::read(&new.file)?;
             bytes[1_000] ^= 1;
