@@ -1,11 +1,12 @@
 //! The machine accepts hashes and verdicts only from a node.
 
 use hostd_machine::HashCost;
-use hostd_protocol::cluster_version::VERSION_STRICT;
+use hostd_protocol::cluster_version::{VERSION_STRICT, VERSION_TYPED_CALLERS};
 use hostd_protocol::{Command, Limits, Outcome, Principal, RejectionCode, Reply};
 use hostd_schema::FoundPassword;
 
 use crate::common::{Log, Rig, call, component};
+use crate::plugins_live::cluster::as_text;
 
 /// A call as a node logs it.
 pub(crate) fn sealed(rig: &Rig, line: &str) -> Command {
@@ -31,6 +32,9 @@ fn sealed_with(rig: &Rig, line: &str, cost: HashCost, salt: u8) -> Command {
             task.run(cost, &[salt; 16]).0
         });
         *principal = principal.with_passwords(&FoundPassword::places(&all));
+        if view.cluster_version() < VERSION_TYPED_CALLERS {
+            *principal = as_text(principal);
+        }
     }
     logged
 }

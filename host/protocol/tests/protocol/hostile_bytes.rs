@@ -132,7 +132,8 @@ fn random_bytes_are_an_error_or_a_message() {
 fn every_response_is_the_same_after_the_tagged_encoding() {
     let mut random = Random::new(4);
     let tagged = encode(&Response::Tagged(Vec::new().into()))[0];
-    for variant in 0..tagged {
+    let retired = [8, 22, 24, 33, 43, 49];
+    for variant in (0..tagged).filter(|it| !retired.contains(it)) {
         let mut found = 0;
         for _ in 0..2_000 {
             let ones = 1 + random.below(6);

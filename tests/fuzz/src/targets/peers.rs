@@ -187,7 +187,8 @@ fn first_messages() -> Vec<Vec<u8>> {
     };
     let mut seeds = vec![
         seed(0, &Opening::Control(hello.clone())),
-        seed(0, &Opening::Snapshot),
+        // `Opening::Retired`, which no node sends.
+        seed(0, &3_u8),
         seed(1, &Ok::<_, HelloRejection>(hello)),
         seed(4, &question(AppendRequest::from(append))),
         seed(9, &SnapshotPart::Chunk(vec![1, 2, 3])),
