@@ -27,7 +27,7 @@ pub(crate) fn open(config: &NodeConfig, data: &Path) -> Result<Engine, StartErro
     let budget = crate::memory::Budget::of(config);
     let engine = engine
         .with_read_memory(budget.reads, budget.large_read())
-        .with_compiler_memory(budget.total as u64)
+        .with_compiler_memory(budget.compiler())
         .keep_compiled(data_dir::compiled(data))
         .with_entropy(entropy)
         .with_stopwatch(system::uptime);

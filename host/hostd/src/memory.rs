@@ -82,6 +82,11 @@ impl Budget {
         self.rest().max(STATE_BYTES_MIN)
     }
 
+    /// The most that the compiler's process may take for a new file, beside the budget. A large plugin in Go needs 500 MiB.
+    pub(crate) fn compiler(&self) -> u64 {
+        (self.total as u64).max(1 << 30)
+    }
+
     /// What one read at a time may take: the quarter for which an operator leaves room beyond the budget.
     pub(crate) fn large_read(&self) -> usize {
         self.total / 4

@@ -1,17 +1,20 @@
 //! Runs a function of this program in a child process, so that a crash, an endless loop or a large allocation ends only that.
 //!
-//! The child is the same program, whose `main` begins with [`Worker::serve`]. It reads its input from standard input, and writes
-//! its result to standard output. It exits when its standard input is closed, so it never outlives its parent.
+//! The child is the same program, whose `main` begins with [`Worker::serve`]. Its standard input is a socket, on which it gets its
+//! input and answers. It exits when that is closed, so it never outlives its parent.
 //!
 //! This crate must not know what the function does.
 
 #![forbid(unsafe_code)]
 
 use std::io::{self, Read as _, Write as _};
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, ExitStatus, Stdio, exit};
+use std::process::{Command, Stdio, exit};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Once};
 use std::thread;
 use std::time::Duration;
 
@@ -21,9 +24,11 @@ use thiserror::Error;
 /// How often the child compares its usage with its limits, and the parent looks for a cancellation.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Exit codes of the child.
-const EXIT_TIME: i32 = 90;
-const EXIT_MEMORY: i32 = 91;
+/// The first byte of an answer. The length of the result follows in 8 bytes, and then the result. An exit code would be lost if
+/// the parent has inherited that `SIGCHLD` is ignored.
+const DONE: u8 = 0;
+const OUT_OF_TIME: u8 = 1;
+const OUT_OF_MEMORY: u8 = 2;
 
 /// The child has at most one thread of rayon for this much of its memory limit, so that more cores do not exceed that.
 const THREAD_BYTES: u64 = 96 << 20;
@@ -54,9 +59,9 @@ pub enum Failure {
     /// It has reached its limit of memory, in bytes.
     #[error("needed more than {} MiB of memory", .0 >> 20)]
     Memory(u64),
-    /// A signal has ended it. The kernel sends `SIGKILL` when memory runs out.
+    /// It has ended in this way, most often by a signal. The kernel sends `SIGKILL` when memory runs out.
     #[error("ended with {0}")]
-    Signal(ExitStatus),
+    Crashed(String),
     /// The caller does not want the result any more.
     #[error("was cancelled")]
     Cancelled,
@@ -98,21 +103,23 @@ impl Worker {
             cpu_seconds,
             memory_bytes,
         };
-        exit(self.answer(input_bytes, limits).is_err().into());
+        drop(self.work(input_bytes, limits));
+        exit(1);
     }
 
-    fn answer(&self, input_bytes: u64, limits: Limits) -> io::Result<()> {
+    /// Returns only if the child cannot be set up.
+    fn work(&self, input_bytes: u64, limits: Limits) -> io::Result<()> {
         system::become_worker();
+        let socket = Arc::new(UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?));
         let mut input = vec![0; input_bytes as usize];
-        io::stdin().read_exact(&mut input)?;
-        thread::Builder::new().spawn(|| {
-            drop(io::stdin().read(&mut [0]));
+        (&*socket).read_exact(&mut input)?;
+        let (closed, limited) = (Arc::clone(&socket), Arc::clone(&socket));
+        thread::Builder::new().spawn(move || {
+            drop((&*closed).read(&mut [0]));
             exit(1)
         })?;
-        thread::Builder::new().spawn(move || enforce(limits))?;
-        let mut output = io::stdout();
-        output.write_all(&(self.work)(&input))?;
-        output.flush()
+        thread::Builder::new().spawn(move || answer(&limited, until_exceeded(limits), &[]))?;
+        answer(&socket, DONE, &(self.work)(&input))
     }
 
     /// Whether this program has called [`Worker::serve`], and so can be its own child.
@@ -127,18 +134,25 @@ impl Worker {
         limits: Limits,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<Vec<u8>, Failure> {
-        let mut child = self.command(input.len() as u64, limits)?.spawn()?;
-        let output = exchange(&mut child, input, is_cancelled);
-        if output.is_err() {
-            child.kill()?;
+        let (socket, of_child) = UnixStream::pair()?;
+        let mut command = self.command(input.len() as u64, limits)?;
+        let mut child = command.stdin(OwnedFd::from(of_child)).spawn()?;
+        // It has a copy of the child's end, with which the socket would never be closed.
+        drop(command);
+        let answer = exchange(socket, input, is_cancelled);
+        if answer.is_err() {
+            drop(child.kill());
         }
-        let (status, output) = (child.wait()?, output?);
-        match status.code() {
-            Some(0) => Ok(output),
-            Some(EXIT_TIME) => Err(Failure::Time(limits.cpu_seconds)),
-            Some(EXIT_MEMORY) => Err(Failure::Memory(limits.memory_bytes)),
-            _ if status.signal().is_some() => Err(Failure::Signal(status)),
-            _ => Err(io::Error::other(status.to_string()).into()),
+        let status = child.wait();
+        match (answer?, status) {
+            (Some((DONE, result)), _) => Ok(result),
+            (Some((OUT_OF_TIME, _)), _) => Err(Failure::Time(limits.cpu_seconds)),
+            (Some(_), _) => Err(Failure::Memory(limits.memory_bytes)),
+            (None, Ok(status)) if status.signal().is_none() => {
+                Err(io::Error::other(status.to_string()).into())
+            }
+            (None, Ok(status)) => Err(Failure::Crashed(status.to_string())),
+            (None, Err(_)) => Err(Failure::Crashed("no result".into())),
         }
     }
 
@@ -148,8 +162,7 @@ impl Worker {
         command
             .arg(self.flag)
             .args(numbers.map(|number| number.to_string()))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
+            .stdout(Stdio::null())
             .stderr(Stdio::null())
             // The terminal's signals are for the parent.
             .process_group(0);
@@ -161,43 +174,59 @@ impl Worker {
     }
 }
 
-/// Sends the input to a child, and reads its output until it ends.
+/// Sends the input to a child, and returns the kind of its answer with the result. `None` if it has ended without one.
 fn exchange(
-    child: &mut Child,
+    mut socket: UnixStream,
     input: &[u8],
     is_cancelled: &dyn Fn() -> bool,
-) -> Result<Vec<u8>, Failure> {
-    let mut stdin = child.stdin.take().expect("it is a pipe");
-    let mut stdout = child.stdout.take().expect("it is a pipe");
+) -> Result<Option<(u8, Vec<u8>)>, Failure> {
     let (sender, finished) = mpsc::channel();
     let input = input.to_vec();
-    // The thread keeps the child's input open until the child has ended.
-    thread::Builder::new().spawn(move || {
-        // This fails only if the child has ended, and then its status says why.
-        drop(stdin.write_all(&input));
+    let talk = move || -> io::Result<_> {
+        socket.write_all(&input)?;
         drop(input);
-        let mut output = Vec::new();
-        let read = stdout.read_to_end(&mut output);
-        drop(sender.send(read.map(|_| output)));
-    })?;
+        let mut head = [0; 9];
+        socket.read_exact(&mut head)?;
+        let [kind, length @ ..] = head;
+        let mut result = vec![0; u64::from_le_bytes(length) as usize];
+        socket.read_exact(&mut result)?;
+        Ok((kind, result))
+    };
+    thread::Builder::new().spawn(move || drop(sender.send(talk().ok())))?;
     loop {
         match finished.recv_timeout(CHECK_INTERVAL) {
-            Ok(output) => return Ok(output?),
+            Ok(answer) => return Ok(answer),
             Err(RecvTimeoutError::Timeout) if !is_cancelled() => {}
             Err(_) => return Err(Failure::Cancelled),
         }
     }
 }
 
-/// Exits once this process exceeds a limit. The limits of `setrlimit` count reserved addresses, of which allocators take gigabytes.
-fn enforce(limits: Limits) -> ! {
+/// Sends the child's answer, unless another thread does, and exits.
+fn answer(mut socket: &UnixStream, kind: u8, result: &[u8]) -> ! {
+    static FIRST: Once = Once::new();
+    FIRST.call_once(|| {
+        let head = [&[kind][..], &(result.len() as u64).to_le_bytes()].concat();
+        // If this fails, the parent is gone.
+        drop(
+            socket
+                .write_all(&head)
+                .and_then(|()| socket.write_all(result)),
+        );
+    });
+    exit(0)
+}
+
+/// Waits until this process exceeds a limit, and returns which. The limits of `setrlimit` count reserved addresses, of which
+/// allocators take gigabytes.
+fn until_exceeded(limits: Limits) -> u8 {
     loop {
         thread::sleep(CHECK_INTERVAL);
         if system::cpu_time().as_secs() >= limits.cpu_seconds {
-            exit(EXIT_TIME);
+            return OUT_OF_TIME;
         }
         if system::resident_bytes() > Some(limits.memory_bytes) {
-            exit(EXIT_MEMORY);
+            return OUT_OF_MEMORY;
         }
     }
 }
@@ -232,14 +261,15 @@ mod tests {
         // It is larger than a pipe's buffer.
         let input = [1, 2, 3].repeat(100_000);
         let output = WORKER.run(&input, Limits::NONE, &|| false).unwrap();
-        assert!(output.ends_with(&[3, 2, 1].repeat(100_000)));
+        // What the child prints, as this test program does, is no part of the result.
+        assert!(output == [3, 2, 1].repeat(100_000));
         assert!(matches!(failure(b"loop", limits), Failure::Time(1)));
         let limits = Limits {
             memory_bytes: 50 << 20,
             ..Limits::NONE
         };
         assert!(matches!(failure(b"grow", limits), Failure::Memory(_)));
-        assert!(matches!(failure(b"abort", limits), Failure::Signal(_)));
+        assert!(matches!(failure(b"abort", limits), Failure::Crashed(_)));
         let cancelled = WORKER.run(b"loop", Limits::NONE, &|| true);
         assert!(matches!(cancelled, Err(Failure::Cancelled)));
     }

@@ -3,8 +3,9 @@
 mod shapes;
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, Signal, WAIT_TIMEOUT, wait_for};
@@ -131,6 +132,34 @@ fn a_file_beyond_the_limits_keeps_only_a_new_node_from_starting() {
         let log = cluster.node(1)?.log_since_start();
         ensure!(log.contains("the compiler needed more"), "{log}");
         ensure!(cluster.hostctl().call(&["ticket"])? == "1");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_program_that_ignores_sigchld_compiles_and_one_that_cannot_start_itself_says_so() {
+    story_with(&[], 0, |cluster| {
+        let mut check = Command::new("env");
+        check
+            .arg("--ignore-signal=CHLD")
+            .arg(&cluster.artifacts.hostctl);
+        check.args(["plugin", "check"]).arg(fixture("ticket")?);
+        let output = check.env("XDG_CACHE_HOME", cluster.directory()).output()?;
+        ensure!(output.status.success(), "{output:?}");
+
+        let copy = cluster.directory().join("hostd");
+        // Not `fs::copy`: a process that another test starts meanwhile would keep the file open for writing.
+        let copied = Command::new("cp")
+            .arg(&cluster.artifacts.hostd)
+            .arg(&copy)
+            .status()?;
+        ensure!(copied.success());
+        cluster.artifacts.hostd.clone_from(&copy);
+        cluster.grow_to(1)?;
+        fs::set_permissions(&copy, fs::Permissions::from_mode(0o644))?;
+        let answer = plugin(cluster, &["install", &fixture("ticket")?.to_string_lossy()])?;
+        let cause = answer.refused(3, "invalid_argument")?;
+        ensure!(cause.contains("cannot run as a child process"), "{cause}");
         Ok(())
     });
 }

@@ -46,9 +46,10 @@ pub(super) fn check(component: &[u8]) -> Result<(), PluginError> {
                 let own = function(&body, width).map_err(invalid)?;
                 if own > FUNCTION_UNITS_MAX || body.as_bytes().len() > FUNCTION_BYTES_MAX {
                     return Err(too_costly(&format!(
-                        "the function at byte {} is too large, or has too many locals alive over too \
+                        "the function at byte {} is too large with {} bytes, or has too many locals alive over too \
                          many branches",
-                        body.range().start
+                        body.range().start,
+                        body.as_bytes().len()
                     )));
                 }
                 units += own;

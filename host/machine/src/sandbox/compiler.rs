@@ -68,12 +68,28 @@ impl Attempt<'_> {
         let memory_bytes = MEMORY_BYTES + MEMORY_FACTOR * file_bytes;
         Limits {
             cpu_seconds: seconds.min(SECONDS_MAX) * SLOWDOWN,
-            memory_bytes: memory_bytes.min(memory_bytes_max.max(MEMORY_BYTES)),
+            memory_bytes: memory_bytes.min(memory_bytes_max),
         }
     }
 
     fn is_cancelled(self) -> bool {
         matches!(self, Self::Trial { is_cancelled, .. } if is_cancelled())
+    }
+
+    fn advice(self, failure: &Failure) -> &'static str {
+        match (failure, self) {
+            (
+                Failure::Memory(bytes),
+                Self::Trial {
+                    memory_bytes_max, ..
+                },
+            ) if *bytes >= memory_bytes_max => {
+                "make the plugin smaller, or raise that node's --memory"
+            }
+            (Failure::System(_), _) => "allow this program to start itself",
+            (Failure::Crashed(_), _) => "if the machine was out of memory, free some and try again",
+            _ => "make the plugin smaller, or split its longest functions and tables",
+        }
     }
 
     /// The error for a failure that another node, or another attempt, need not have.
@@ -82,8 +98,7 @@ impl Attempt<'_> {
         match self {
             Self::Trial { .. } => PluginError::Compiler(cause).into(),
             Self::Committed => Fault::Engine(format!(
-                "this node cannot compile a plugin that the cluster has accepted: the compiler {cause}. Check this machine's \
-                 free memory, and start the node again"
+                "this node cannot compile a plugin that the cluster has accepted: the compiler {cause}"
             ))
             .into(),
         }
@@ -137,10 +152,13 @@ pub(super) fn compile(
             Ok(output) => codec::decode(&output).map_err(|error| {
                 Fault::Internal(format!("the compiler's output cannot be read: {error}"))
             })?,
-            Err(failure @ (Failure::System(_) | Failure::Cancelled)) => {
+            Err(failure @ Failure::Cancelled) => {
                 return Err(Fault::Engine(format!("the compiler {failure}")).into());
             }
-            Err(failure) => Err(Error::Failed(failure.to_string())),
+            Err(failure) => Err(Error::Failed(format!(
+                "{failure}; {}",
+                attempt.advice(&failure)
+            ))),
         }
     } else {
         guarded(|| compile_here(engine, input))

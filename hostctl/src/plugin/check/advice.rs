@@ -87,8 +87,7 @@ impl From<PluginError> for Problem {
             ),
             PluginError::Compiler(_) => (
                 "compiler",
-                "build it optimised, and split very long generated functions and tables; docs/reference/limits.md has the \
-                 compiler's limits",
+                "docs/reference/limits.md has the compiler's limits",
             ),
             PluginError::Feature { .. } => (
                 "feature",
