@@ -222,7 +222,7 @@ impl Service {
             }
         }
         let (mut commands, is_read) =
-            take_commands(calls, caller, mode, self.delivery_key(caller).as_ref());
+            take_commands(calls, caller, mode, Self::delivery_key(caller).as_ref());
         for call in &mut sealed {
             call.exchange(&mut commands);
         }
@@ -268,7 +268,7 @@ impl Service {
     }
 
     /// The request id of a webhook's delivery; `None` for other callers.
-    fn delivery_key(&self, caller: &Caller) -> Option<Once> {
+    fn delivery_key(caller: &Caller) -> Option<Once> {
         let Some(Credential::Signature(content, id)) = &caller.credential else {
             return None;
         };

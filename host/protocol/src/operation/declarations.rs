@@ -132,15 +132,12 @@ impl Request {
             Self::Rows(_) => declare(Enter, Read, "data"),
 
             Self::Status { .. } | Self::ClusterStatus => status().vital().before_rules(),
-            Self::Clocks => status(),
-            Self::FailedTimerCounts => status(),
-            Self::Erasure => status(),
+            Self::Clocks | Self::FailedTimerCounts | Self::Erasure => status(),
             Self::Backups => declare(Observe, Read, "backup status"),
             Self::Raft => declare(Observe, Read, "cluster").local().vital(),
             Self::Metrics => declare(Observe, Read, "metrics").local().vital(),
             Self::Plugins => declare(Observe, Read, "plugin list"),
-            Self::Endpoints => declare(Observe, Read, "endpoint list"),
-            Self::EndpointOptions => declare(Observe, Read, "endpoint list"),
+            Self::Endpoints | Self::EndpointOptions => declare(Observe, Read, "endpoint list"),
 
             Self::Log { .. } => declare(Administer, Read, "log show"),
             Self::Past(question) => past(question),
@@ -151,8 +148,9 @@ impl Request {
             Self::Feed(query) => declare(Administer, Read, query.audit()),
             // The dashboard polls it.
             Self::TableSizes { .. } => declare(Administer, Read, "data").unaudited(),
-            Self::Verify { .. } => declare(Administer, ReadOnce, "verify"),
-            Self::VerifyUnlessStalled { .. } => declare(Administer, ReadOnce, "verify"),
+            Self::Verify { .. } | Self::VerifyUnlessStalled { .. } => {
+                declare(Administer, ReadOnce, "verify")
+            }
             Self::Progress(_) => status().vital(),
             Self::CheckUpgrade { .. } => declare(Administer, Read, "plugin compatibility check"),
             Self::Policy => declare(Administer, Read, "policy show").before_rules(),
@@ -499,10 +497,12 @@ fn snapshot(request: &SnapshotRequest) -> Operation {
     // A node without a majority can save its data by the rules that it knows: both are equally old.
     let admin = |words: &'static str| declare(Administer, ReadOnce, words).without_quorum();
     match request {
-        SnapshotRequest::Now { .. } => admin("snapshot now"),
-        SnapshotRequest::Alone { .. } => admin("snapshot alone"),
-        SnapshotRequest::Take { alone: false, .. } => admin("snapshot now"),
-        SnapshotRequest::Take { alone: true, .. } => admin("snapshot alone"),
+        SnapshotRequest::Now { .. } | SnapshotRequest::Take { alone: false, .. } => {
+            admin("snapshot now")
+        }
+        SnapshotRequest::Alone { .. } | SnapshotRequest::Take { alone: true, .. } => {
+            admin("snapshot alone")
+        }
         SnapshotRequest::List => admin("snapshot list"),
         SnapshotRequest::Read { .. } => admin("snapshot read"),
     }

@@ -157,6 +157,7 @@ impl MemoryNetwork {
         request: VoteRequest<TypeConfig>,
         is_pre_vote: bool,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        #[expect(clippy::default_trait_access, reason = "the type is not exported")]
         let request = ControlRequest::Candidate {
             request: request.into(),
             is_pre_vote,
