@@ -137,8 +137,7 @@
 //! # Other plugins and the outside world
 //!
 //! [`View::call`] runs a command of another plugin inside this one, all or nothing. [`Context::endpoint`] adds an HTTP
-//! request to the [outbox], and a method with [`#[response]`](macro@response) gets the response. Both need a cluster of
-//! version 12.
+//! request to the [outbox], and a method with [`#[response]`](macro@response) gets the response.
 //!
 //! # Invariants
 //!

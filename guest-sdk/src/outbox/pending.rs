@@ -12,8 +12,7 @@ impl View {
     /// The requests whose response this handler has yet to take. A request that has failed and waits for an operator
     /// counts too.
     ///
-    /// Only an [invariant](macro@crate::invariant) can read them: any other call traps. A plugin that does needs cluster
-    /// version 14.
+    /// Only an [invariant](macro@crate::invariant) can read them: any other call traps.
     pub fn pending<C: Value>(&self, handler: Handler<C>) -> Pending<'_, C> {
         Pending {
             handler,

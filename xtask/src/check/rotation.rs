@@ -187,7 +187,7 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::COMPILERS,
-        "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/compat \
+        "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/config.rs \
          host/machine/src/sandbox/meter host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
     ),
     check(&steps::SITE, "docs xtask/site xtask/src/docs.rs"),

@@ -138,10 +138,7 @@ async fn set(
         );
         return Err(Exit::Invalid(message, differences));
     }
-    if changed && options.is_empty() && old_options.is_empty() {
-        // Clusters of version 12 know only this change.
-        client.set_endpoint(new.clone()).await?;
-    } else if changed {
+    if changed {
         client
             .set_endpoint_with(new.clone(), options.clone())
             .await?;

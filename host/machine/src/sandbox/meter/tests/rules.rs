@@ -1,4 +1,4 @@
-//! Each rule with its exact numbers, which cluster versions fix. As long as the build has wasmtime 48, that must agree.
+//! Each rule with its exact numbers, which cluster versions fix.
 
 use super::{AMPLE, Runnable, component, least_fuel, metered, module, run};
 use crate::Engine;
