@@ -1,9 +1,9 @@
-//! A node that cannot open a file does not blame a plugin for that.
+//! A node that cannot open a file keeps a plugin from being activated, and records no refusal of one that is.
 
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use cluster_tests::{Tool, WAIT_TIMEOUT, has};
+use cluster_tests::{Signal, Tool, WAIT_TIMEOUT, has};
 
 use crate::live_plugins::fixture;
 use crate::support::story_with;
@@ -22,18 +22,24 @@ fn a_node_that_cannot_make_an_instance_says_why_and_catches_up_after_a_restart()
 
         let file = fixture("tally")?;
         let leader = cluster.hostctl_directly_at(cluster.wait_leader()?)?;
-        let installed = leader
-            .timeout("1m")
-            .run(["plugin", "install", &file.to_string_lossy()])?;
+        let leader = leader.timeout("1m");
+        let install = || leader.run(["plugin", "install", &file.to_string_lossy()]);
+        let cause = install()?.refused(3, "invalid_argument")?;
+        let names_it = cause.contains(&format!("node {id}: "));
+        ensure!(names_it && cause.contains("Too many open files"), "{cause}");
+
+        // The others activate it while that node does not answer.
+        Signal::Stop.send(process)?;
+        let installed = install();
+        Signal::Continue.send(process)?;
+        installed?.ok()?;
         let node = cluster.node(id)?;
-        let code = node
-            .wait_exit(WAIT_TIMEOUT)
-            .with_context(|| format!("{installed:?}"))?;
-        let log = node.log_since_start();
+        let (code, log) = (node.wait_exit(WAIT_TIMEOUT)?, node.log_since_start());
+        let says_why = |line: &str| {
+            line.contains("that the cluster has accepted") && line.contains("Too many open files")
+        };
         ensure!(
-            code != Some(0)
-                && log.contains("Too many open files")
-                && !log.contains("a plugin was refused"),
+            code != Some(0) && log.lines().any(says_why),
             "it ended with {code:?}:\n{log}"
         );
 

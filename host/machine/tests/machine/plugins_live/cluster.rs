@@ -185,5 +185,9 @@ impl Cluster {
 /// A caller as nodes have logged it before cluster version 16.
 pub(crate) fn as_text(caller: &hostd_protocol::Principal) -> hostd_protocol::Principal {
     use hostd_protocol::codec::{decode, encode};
-    decode(&encode(&caller.to_text())).unwrap()
+    let text = match caller.passwords() {
+        "" => caller.to_text(),
+        places => format!("\0passwords {places}\0{}", caller.to_text()),
+    };
+    decode(&encode(&text)).unwrap()
 }
