@@ -39,7 +39,7 @@ fn a_node_that_cannot_make_an_instance_says_why_and_catches_up_after_a_restart()
             line.contains("that the cluster has accepted") && line.contains("Too many open files")
         };
         ensure!(
-            code != Some(0) && log.lines().any(says_why),
+            code != Some(0) && log.lines().any(says_why) && !log.contains("a plugin was refused"),
             "it ended with {code:?}:\n{log}"
         );
 

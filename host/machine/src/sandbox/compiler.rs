@@ -86,7 +86,9 @@ impl Attempt<'_> {
             ) if *bytes >= memory_bytes_max => {
                 "make the plugin smaller, or raise that node's --memory"
             }
-            (Failure::System(_), _) => "allow this program to start itself",
+            (Failure::System(_), _) => {
+                "allow this program to start itself, and check its limits on processes and open files"
+            }
             (Failure::Crashed(_), _) => "if the machine was out of memory, free some and try again",
             _ => "make the plugin smaller, or split its longest functions and tables",
         }

@@ -132,7 +132,7 @@ impl Request {
             Self::Rows(_) => declare(Enter, Read, "data"),
 
             Self::Status { .. } | Self::ClusterStatus => status().vital().before_rules(),
-            Self::Clocks | Self::FailedTimerCounts | Self::Erasure => status(),
+            Self::Clocks | Self::FailedTimerCounts | Self::Erasure | Self::Backoffs => status(),
             Self::Backups => declare(Observe, Read, "backup status"),
             Self::Raft => declare(Observe, Read, "cluster").local().vital(),
             Self::Metrics => declare(Observe, Read, "metrics").local().vital(),
@@ -163,7 +163,6 @@ impl Request {
                 };
                 declare(Administer, Read, words)
             }
-            Self::Backoffs => status(),
             Self::PluginLogs(query) => {
                 let words = format!("plugin logs {}", shortened(&query.plugin, 64));
                 declare(Administer, Read, words)

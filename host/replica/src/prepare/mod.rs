@@ -269,7 +269,10 @@ impl Compiler {
             let compiled = compiled.ok_or_else(|| own("the thread that compiled has panicked"))?;
             compiled.map_err(|error| match error {
                 CompileError::Plugin(error @ PluginError::Compiler(_)) => {
-                    tracing::warn!(error = error.to_string(), "a plugin was refused");
+                    tracing::warn!(
+                        error = error.to_string(),
+                        "this node cannot compile a new file"
+                    );
                     Failure::new(FailureCode::NoSpace, error.to_string())
                 }
                 CompileError::Plugin(error) => {
