@@ -147,7 +147,7 @@ fn a_program_that_ignores_sigchld_compiles_and_one_that_cannot_start_itself_says
         let output = check.env("XDG_CACHE_HOME", cluster.directory()).output()?;
         ensure!(output.status.success(), "{output:?}");
 
-        let copy = cluster.directory().join("hostd");
+        let copy = cluster.directory().join("copy-of-hostd");
         // Not `fs::copy`: a process that another test starts meanwhile would keep the file open for writing.
         let copied = Command::new("cp")
             .arg(&cluster.artifacts.hostd)
