@@ -368,8 +368,17 @@ impl Examination<'_> {
                     .filter(|it| it.cluster == own.cluster)
                     .map(|it| it.last_log);
                 let last = logs.fold(own.last_log, u64::max);
-                // An outage of the store must not stop several nodes. They pause their outbox in any case.
-                own.is_behind_archive = self.archiver.reaches_beyond(last).await.unwrap_or(false);
+                let is_alone = self.cluster.members_known(|it| it.voter_ids().count() == 1);
+                own.is_behind_archive = match self.archiver.reaches_beyond(last).await {
+                    Ok(is_behind) => is_behind,
+                    Err(_) if is_alone => {
+                        self.cluster.hold().explain(advice::AWAITS_ARCHIVE);
+                        sleep(LONG_PAUSE).await;
+                        continue;
+                    }
+                    // An outage of the store must not stop several nodes. They pause their outbox in any case.
+                    Err(_) => false,
+                };
             }
             return answers;
         }

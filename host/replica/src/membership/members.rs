@@ -43,10 +43,14 @@ pub(super) fn keep_a_voter(cluster: &Cluster, id: NodeId) -> Result<(), Refusal>
 /// not even the change back.
 #[hostd_planted::site("remove-needed-voter")]
 pub(super) async fn keep_a_majority(cluster: &Cluster, id: NodeId) -> Result<(), Refusal> {
-    let answers = |it: &NodeId| *it == cluster.id() || lag(cluster, *it).is_some();
-    // A new leader has not heard from all yet.
-    let deadline = Instant::now() + cluster.config().timing.election_max;
-    while is_voter(cluster, id) && answers(&id) {
+    // A node that has just died has answered lately, so only an answer from now on counts.
+    let began = Instant::now();
+    let answers = |it: &NodeId| {
+        let waited = began.elapsed();
+        *it == cluster.id() || silence(cluster, *it).is_some_and(|it| it <= waited)
+    };
+    let deadline = began + cluster.config().timing.election_max;
+    while is_voter(cluster, id) && (id == cluster.id() || lag(cluster, id).is_some()) {
         let mut rest: Vec<_> = cluster.members_known(|members| members.voter_ids().collect());
         rest.retain(|it| *it != id);
         let (up, down): (Vec<_>, Vec<_>) = rest.into_iter().partition(answers);
@@ -66,14 +70,20 @@ pub(super) async fn keep_a_majority(cluster: &Cluster, id: NodeId) -> Result<(),
     Ok(())
 }
 
+/// How long ago the leader sent the last message that a node has acknowledged.
+fn silence(cluster: &Cluster, id: NodeId) -> Option<std::time::Duration> {
+    let data = cluster.raft().data_metrics();
+    let heard = (*data.borrow_watched().heartbeat.as_ref()?.get(&id)?)?;
+    Some(heard.into_inner().elapsed())
+}
+
 /// The number of entries that a node lacks; `None` if it did not answer lately.
 pub(super) fn lag(cluster: &Cluster, id: NodeId) -> Option<u64> {
-    let data = cluster.raft().data_metrics();
-    let data = data.borrow_watched();
-    let heard = data.heartbeat.as_ref()?.get(&id)?.as_ref()?;
-    if heard.into_inner().elapsed() > cluster.config().timing.election_max {
+    if silence(cluster, id)? > cluster.config().timing.election_max {
         return None;
     }
+    let data = cluster.raft().data_metrics();
+    let data = data.borrow_watched();
     let matched = data.replication.as_ref()?.get(&id)?.as_ref()?.index();
     let last = data.last_log.as_ref().map_or(0, openraft::LogId::index);
     Some(last.saturating_sub(matched))
