@@ -66,12 +66,12 @@ impl Points {
     ///
     /// The fields are one word, such as `usage=12.5,host=a`. The same fields at the same time are one point, even
     /// if they are written again. A time is `now`, a duration from now such as `-5m`, a date with a time in UTC, or
-    /// nanoseconds since the Unix epoch.
+    /// nanoseconds since the Unix epoch. A point that is too old to be kept is refused.
     ///
     /// The cost is small and does not depend on the amount of data.
     #[write(
         example = "write cpu now usage=12.5,host=a",
-        example = "write cpu 1735689600000000000 usage=7"
+        example = "write cpu -5m usage=7"
     )]
     fn write(ctx: &Context, #[key] measurement: String, time: Time, fields: String) -> Result<()> {
         for (what, word) in [("measurement", &measurement), ("fields", &fields)] {
@@ -79,6 +79,15 @@ impl Points {
                 let message = format!("`{what}` must be one word, without spaces");
                 return Err(Rejection::invalid_argument(message));
             }
+        }
+        let retain = retention::retain(ctx);
+        if time < ctx.now().saturating_sub(retain) {
+            let message = format!(
+                "the point is older than the {} seconds for which points are kept; keep them longer with RETAIN, and give \
+                 a time since the Unix epoch in nanoseconds",
+                retain.as_secs()
+            );
+            return Err(Rejection::invalid_argument(message));
         }
         points::write(ctx, &(measurement, time, fields));
         retention::plan(ctx, time);

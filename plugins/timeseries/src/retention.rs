@@ -48,7 +48,7 @@ pub(crate) fn set(ctx: &Context, retain: Duration) {
 pub(crate) fn plan(ctx: &Context, time: Time) {
     let retain = retain(ctx);
     let pause = (retain / ROUNDS).clamp(PAUSE_MIN, PAUSE_MAX);
-    let due = (time + retain).max(ctx.now() + pause);
+    let due = time.saturating_add(retain).max(ctx.now() + pause);
     let timer = ctx.timer(TIMER);
     if timer.due().is_none_or(|other| other > due) {
         timer.set(due);
@@ -61,7 +61,7 @@ pub(crate) fn step(ctx: &Context) {
     let mut here = round.get_or_default();
     let retain = retain(ctx);
     // A point is removed as soon as it has this age.
-    let horizon = ctx.now() - retain + Duration::from_nanos(1);
+    let horizon = (ctx.now() + Duration::from_nanos(1)).saturating_sub(retain);
     let measurements = points::measurements(ctx, &here.done);
     let measurements: Vec<String> = measurements.limit(MEASUREMENTS_MAX).keys().collect();
     let mut unfinished = measurements.len() == MEASUREMENTS_MAX as usize;
@@ -86,6 +86,6 @@ pub(crate) fn step(ctx: &Context) {
     if let Some(oldest) = here.oldest {
         let pause = (retain / ROUNDS).clamp(PAUSE_MIN, PAUSE_MAX);
         ctx.timer(TIMER)
-            .set((oldest + retain).max(ctx.now() + pause));
+            .set(oldest.saturating_add(retain).max(ctx.now() + pause));
     }
 }

@@ -16,6 +16,7 @@ const POINTS: u64 = 200;
 fn points_are_stored_once_over_a_kill_and_removed_when_they_are_old() {
     story_with(&["timeseries"], 3, |cluster| {
         let hostctl = cluster.hostctl();
+        hostctl.call(&["retain", "36500d"])?;
         runtime()?.block_on(async {
             let client = connect(cluster).await?;
             let mut writers = JoinSet::new();

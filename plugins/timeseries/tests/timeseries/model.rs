@@ -88,8 +88,9 @@ proptest! {
                 Step::Write(m, time, value) => {
                     // Another field with a similar name, which must not be counted.
                     let fields = format!("vv=0,v={value}");
-                    prop_assert_eq!(host.call("write", &[NAMES[usize::from(m)], &text(time), &fields]), Ok(Reply::Ok));
-                    points.insert((usize::from(m), start + time, fields));
+                    let written = host.call("write", &[NAMES[usize::from(m)], &text(time), &fields]);
+                    prop_assert_eq!(written.is_ok(), start + time + retain > now);
+                    points.extend(written.ok().map(|_| (usize::from(m), start + time, fields)));
                 }
                 Step::Query(m, from, to, limit) => {
                     let name = NAMES[usize::from(m)];

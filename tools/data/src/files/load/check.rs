@@ -29,6 +29,8 @@ pub(super) struct Checked {
     pub(super) warnings: Vec<String>,
     /// The fields that some row omits.
     pub(super) omitted: BTreeSet<usize>,
+    /// Those of them that no row gives; `None` without rows.
+    pub(super) never_given: Option<Vec<usize>>,
     /// Whether some row is valid only with fields of a stored one.
     pub(super) is_partial: bool,
     /// The lowest and the highest primary key.
@@ -101,6 +103,7 @@ impl<'a> Check<'a> {
                 spool: Spool::new(input.options.temporary()?, self.expect, self.limits),
                 warnings: Vec::new(),
                 omitted: BTreeSet::new(),
+                never_given: None,
                 is_partial: false,
                 keys: Default::default(),
             },
@@ -239,6 +242,10 @@ impl Pass<'_> {
             highest.clone_from(key);
         }
         checked.is_partial |= is_partial;
+        let never_given = checked
+            .never_given
+            .get_or_insert_with(|| row.omitted.into());
+        never_given.retain(|it| row.omitted.contains(it));
         checked.omitted.extend(row.omitted);
         Ok(checked.spool.push(row, key_bytes)?)
     }

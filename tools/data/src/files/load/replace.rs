@@ -98,6 +98,18 @@ impl<'a> Replacement<'a> {
                 table.name
             )));
         }
+        let mut never_given = checked
+            .never_given
+            .iter()
+            .flatten()
+            .map(|it| &table.columns[*it]);
+        if let Some(secret) = never_given.find(|it| it.is_secret && table.rows != Some(0)) {
+            return Err(DataError::invalid(format!(
+                "no row for {} has the secret field {}, so a replacement would erase it everywhere; export with --secrets. \
+                 To erase it, give it as null in a row: in CSV as NULL, with --null NULL",
+                table.name, secret.name
+            )));
+        }
         if let Some(omitted) = checked.omitted_names(&table.columns) {
             self.observer.warn(&format!(
                 "the rows for {} lack {omitted}: each gets its default or is absent, whatever is stored now",

@@ -602,6 +602,15 @@ fn an_empty_key_needs_quotes_and_a_list_needs_json() {
 }
 
 #[test]
+fn a_last_row_of_totals_is_refused() {
+    let table = Table::with_fields(vec![json!({"name": "id", "type": "text"})]);
+    let file = b"id,count\nada,1\nbob,2\nTotal,3\n";
+    table.assert_refuses(file, "", "use --ignore-line 4");
+    assert_eq!(table.rows(file, "--ignore-line 4").len(), 2);
+    assert_eq!(table.rows(b"id,count\nTotal,3\nada,1\n", "").len(), 2);
+}
+
+#[test]
 fn lines_are_counted_wherever_a_chunk_ends() {
     let table = Table::new();
     for shift in 65_520..65_536 {

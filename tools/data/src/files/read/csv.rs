@@ -234,13 +234,16 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
             format!("line {line} has no line end; make sure that the file is not cut")
         });
     }
+    rows.totals = None;
     for (position, ((text, is_quoted), target)) in record.cells().zip(&header.targets).enumerate() {
         let trimmed = text.trim();
         if position == 0
+            && rows.origin != Origin::Export
             && ["total", "totals", "grand total", "sum"]
                 .iter()
                 .any(|it| it.eq_ignore_ascii_case(trimmed))
         {
+            rows.totals = Some(line);
             rows.findings.warn("totals", || {
                 format!("line {line} looks like totals; --ignore-line {line} leaves it out")
             });

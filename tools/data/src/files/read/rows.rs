@@ -84,6 +84,8 @@ pub(crate) struct Rows<'a> {
     /// The columns and lines that options name, and that the file has not had so far.
     unused_columns: Vec<(&'static str, &'a str)>,
     unused_lines: BTreeSet<u64>,
+    /// The line of the last row so far, if it begins with a word for totals.
+    pub(super) totals: Option<u64>,
     sink: Sink<'a>,
     /// The fields of the current row in the file's order, and where each field of the table is among them.
     encoded: Vec<u8>,
@@ -139,6 +141,7 @@ impl<'a> Rows<'a> {
             doubts: BTreeMap::new(),
             base64: vec![Base64::default(); columns.len()],
             unused_columns: ignored.chain(renamed).collect(),
+            totals: None,
             unused_lines: options.ignore_line.iter().copied().collect(),
             sink,
             encoded: Vec::new(),
@@ -185,11 +188,16 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// At the end of the file: a misspelt option would let in what the user wants left out.
+    /// At the end of the file: a misspelt or missing option would let in what the user wants left out.
     pub(crate) fn refuse_unused_options(&mut self) {
         // An empty JSONL file names no columns.
         if self.cells.line > 0 {
             self.refuse_unused_columns();
+        }
+        if let Some(line) = self.totals {
+            self.findings.problem(line, || {
+                format!("line {line} is the last and looks like totals; use --ignore-line {line}, or move it up if it is a row")
+            });
         }
         for line in &self.unused_lines {
             self.findings.problem(0, || {
