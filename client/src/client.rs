@@ -707,8 +707,7 @@ pub(crate) fn activation(before: Option<&PluginInfo>, digest: &str) -> &'static 
     };
     match before.versions.iter().find(|kept| kept.digest == digest) {
         Some(kept) if kept.active => "unchanged",
-        Some(_) => "rolled back",
-        None => "upgraded",
+        _ => "upgraded",
     }
 }
 

@@ -3,7 +3,7 @@
 //! Ask for a plan, upload the components of its versions, and apply it. The methods are hidden, because their types may still change.
 
 use hostd_protocol::deploy::{Application, Confirmation, DeployRequest, Plan};
-use hostd_protocol::rollback::{RollbackPlan, RollbackRequest, Subject};
+use hostd_protocol::rollback::{PastChange, RollbackPlan, RollbackRequest, Subject};
 use hostd_protocol::site::{SiteChange, UPLOAD_BYTES_MAX};
 use hostd_protocol::{Activated, CallError, Reply, Request, Response};
 
@@ -30,7 +30,15 @@ impl Client {
         migration_of(self.ask_deploy(application, Some(confirmation)).await?)
     }
 
-    /// What taking back the last deploy of an application would change. It logs nothing.
+    /// The history of deploys, upgrades and rollbacks, the oldest first.
+    pub async fn changes(&self) -> Result<Vec<PastChange>, CallError> {
+        match self.ask(Request::Changes).await? {
+            Response::Changes(changes) => Ok(changes),
+            _ => Err(failure::unexpected()),
+        }
+    }
+
+    /// What a rollback would change. It logs nothing.
     pub async fn plan_rollback(&self, subject: Subject) -> Result<RollbackPlan, CallError> {
         match self.ask_rollback(subject, None).await? {
             Response::RollbackPlan(plan) => Ok(*plan),
@@ -39,13 +47,12 @@ impl Client {
     }
 
     /// As [`Client::deploy`], for the plan of a rollback. The cluster finishes that by itself after a migration, and a further call
-    /// tells how it has ended. A confirmation takes back one deploy, however often it is sent.
+    /// tells how it has ended.
     pub async fn roll_back(
         &self,
-        application: &str,
+        subject: Subject,
         confirmation: Confirmation,
     ) -> Result<Option<Activated>, CallError> {
-        let subject = Subject::Application(application.into());
         migration_of(self.ask_rollback(subject, Some(confirmation)).await?)
     }
 

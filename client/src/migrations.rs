@@ -64,13 +64,35 @@ impl Client {
         options: UpgradeOptions,
     ) -> Result<DryRunReport, CallError> {
         check_component_size(&component)?;
-        let request = migration_request(MigrationRequest::Trial {
+        self.ask_trial(MigrationRequest::Trial {
             component,
             last,
             options,
             skip_invariants: options.skip_invariants,
-        });
-        match self.ask_compiling(request, |_| {}).await? {
+        })
+        .await
+    }
+
+    /// Tries the rollback to a kept version on one node, without any effect. The report's refusal
+    /// counts what the rollback would lose.
+    pub async fn dry_run_rollback(
+        &self,
+        digest: [u8; 32],
+        options: UpgradeOptions,
+    ) -> Result<DryRunReport, CallError> {
+        self.ask_trial(MigrationRequest::RollbackTrial {
+            digest,
+            options,
+            skip_invariants: options.skip_invariants,
+        })
+        .await
+    }
+
+    async fn ask_trial(&self, request: MigrationRequest) -> Result<DryRunReport, CallError> {
+        match self
+            .ask_compiling(migration_request(request), |_| {})
+            .await?
+        {
             Response::DryRunReport(report) => Ok(*report.0),
             _ => Err(failure::unexpected()),
         }

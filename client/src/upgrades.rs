@@ -2,8 +2,7 @@
 
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
 use hostd_protocol::{
-    Activated, CallError, Candidate, Consistency, PluginChange, PluginInfo, Rejection,
-    RejectionCode, Request, Response, hex,
+    Activated, CallError, Candidate, PluginChange, Rejection, RejectionCode, Request, Response, hex,
 };
 use hostd_schema::Severity;
 
@@ -14,8 +13,9 @@ impl Client {
     /// Activates a version that was uploaded or is kept; with `replace`, also instead of another one. Waits as long as the
     /// nodes compile it, and passes their reports to `progress`. The client's timeout begins again with each report.
     ///
-    /// If a strict plugin runs, a version with breaking changes is rejected with `breaking_changes`, unless
-    /// [`UpgradeOptions::allow_breaking`] is set. For other plugins, they are logged as a warning.
+    /// A version with breaking changes is rejected with `breaking_changes`, unless
+    /// [`UpgradeOptions::allow_breaking`] is set. An edited step needs
+    /// [`UpgradeOptions::allow_edited_steps`].
     pub async fn activate(
         &self,
         digest: [u8; 32],
@@ -35,9 +35,10 @@ impl Client {
         mut progress: impl FnMut(&str),
     ) -> Result<Activated, CallError> {
         let (before, _) = self.plugins().await?;
-        if !std::mem::take(&mut options.allow_breaking) && replace {
-            options.check_renames |= self.refuse_breaking(digest, &before, &mut progress).await?;
+        if replace && !(options.allow_breaking && options.allow_edited_steps) {
+            options.check_renames |= self.refuse_breaking(digest, options, &mut progress).await?;
         }
+        (options.allow_breaking, options.allow_edited_steps) = (false, false);
         let request = if options == UpgradeOptions::default() {
             Request::Plugin {
                 change: PluginChange::Activate { digest, replace },
@@ -54,7 +55,11 @@ impl Client {
         if activated.result == "unchanged" {
             // If the request was sent twice, this may be the answer to the second one.
             let before = before.iter().find(|one| one.name == activated.plugin);
-            activated.result = activation(before, &hex(&digest)).into();
+            activated.result = match activation(before, &hex(&digest)) {
+                "upgraded" if options.reverts => "rolled back",
+                result => result,
+            }
+            .into();
         }
         Ok(activated)
     }
@@ -63,34 +68,32 @@ impl Client {
     async fn refuse_breaking(
         &self,
         digest: [u8; 32],
-        plugins: &[PluginInfo],
+        options: UpgradeOptions,
         progress: impl FnMut(&str),
     ) -> Result<bool, CallError> {
         let check = self
             .check_upgrade(Candidate::Stored(digest), progress)
             .await?;
         let (plugin, version) = (&check.plugin, &check.version);
-        let runs = |it: &PluginInfo| it.name == *plugin && it.digest.is_some();
-        let is_strict = plugins.iter().any(runs)
-            && self
-                .schema(plugin, Consistency::Linearizable)
-                .await?
-                .is_strict();
-        let breaking = check.report.of(Severity::Breaks);
-        let breaking: Vec<_> = breaking
-            .map(|it| format!("{}: {}", it.place, it.change))
-            .collect();
-        if !breaking.is_empty() {
-            let message = format!(
-                "{plugin} {version} has breaking changes ({}); if you are ready for them, set `UpgradeOptions::allow_breaking`",
-                breaking.join("; ")
-            );
-            if is_strict {
+        for (is_edited_step, is_allowed, option) in [
+            (false, options.allow_breaking, "allow_breaking"),
+            (true, options.allow_edited_steps, "allow_edited_steps"),
+        ] {
+            let breaking = check.report.of(Severity::Breaks);
+            let breaking =
+                breaking.filter(|it| !is_allowed && it.is_edited_step() == is_edited_step);
+            let breaking: Vec<_> = breaking
+                .map(|it| format!("{}: {}", it.place, it.change))
+                .collect();
+            if !breaking.is_empty() {
+                let message = format!(
+                    "{plugin} {version} has breaking changes ({}); if you are ready for them, set `UpgradeOptions::{option}`",
+                    breaking.join("; ")
+                );
                 let code = RejectionCode::Rejected("breaking_changes".into());
                 return Err(Rejection::new(code, message).into());
             }
-            tracing::warn!("{message}");
         }
-        Ok(is_strict && !check.tables.is_empty())
+        Ok(!options.allow_breaking && !check.tables.is_empty())
     }
 }

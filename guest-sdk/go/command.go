@@ -53,7 +53,7 @@ func Rejects(codes ...string) CommandOption {
 	return func(c *command) { c.rejections = append(c.rejections, codes...) }
 }
 
-// SecretReply hides a command's whole reply in logs and tools. A strict plugin needs it to reply with a stored secret field.
+// SecretReply hides a command's whole reply in logs and tools. A command needs it to reply with a stored secret field.
 func SecretReply() CommandOption {
 	return func(c *command) { c.isSecret = true }
 }

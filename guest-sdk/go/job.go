@@ -77,7 +77,7 @@ func NewJob[K, S any](name string, step func(ctx *Context, key K, state *S) (don
 }
 
 // Start starts the job with this key. Its first step runs after this command. A job that has failed continues with
-// this state. To replace the state of a running job, cancel it first: otherwise a strict plugin's command fails.
+// this state. To replace the state of a running job, cancel it first: otherwise the command fails.
 func (j *Job[K, S]) Start(ctx *Context, key K, state S) { j.StartAt(ctx, key, state, 0) }
 
 // StartAfter is [Job.StartAt] for the time after a delay.

@@ -3,8 +3,6 @@ package hostd
 import (
 	"reflect"
 	"strings"
-
-	"hostd.local/sdk/internal/host"
 )
 
 // A plugin never has the text of a password: the receiving node replaces it with a word, as docs/reference/schema.md specifies.
@@ -124,11 +122,7 @@ func canHaveAttempt(t reflect.Type, seen map[reflect.Type]bool) bool {
 func checkExamined() {
 	const mistake = "the command has succeeded without calling `Matches` of its password attempt, so it accepts any password; " +
 		"call it in any case, with the zero value if there is no account"
-	if unexamined == 0 {
-		return
-	}
-	if declared.plugin.Strict {
+	if unexamined != 0 {
 		panic(mistake)
 	}
-	host.Log(uint32(LevelWarn), mistake)
 }

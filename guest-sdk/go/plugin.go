@@ -27,7 +27,9 @@ type Plugin struct {
 	// KeepsMemory lets variables live on after a call, until a node drops them. No result may depend on them. Without it, each
 	// call starts with the values that they have when the packages are initialized.
 	KeepsMemory bool
-	// Strict makes likely mistakes fail the build or the call. Without it, they are warnings.
+	// NotPasswords has the arguments and fields of plain text that are named like passwords, and are none.
+	NotPasswords []string
+	// Strict has no effect, because every plugin is strict.
 	Strict bool
 }
 

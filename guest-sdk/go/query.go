@@ -87,7 +87,7 @@ func (q Query[R]) StartingWith(value any) Query[R] {
 	return q
 }
 
-// Present selects the rows whose next field is not nil. In a strict plugin, To and Before imply it.
+// Present selects the rows whose next field is not nil. To and Before imply it.
 func (q Query[R]) Present() Query[R] {
 	q.bounded()
 	q.add('!', nil, nil)

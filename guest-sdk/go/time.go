@@ -18,15 +18,13 @@ type Time uint64
 
 const timeOutOfRange = "a hostd.Time must be in the years 1970 to 2554; use hostd.Timestamp for dates"
 
-// Add returns the time after a duration. Outside the years 1970 to 2554 a strict plugin panics, and in others it stops there.
+// Add returns the time after a duration. It panics outside the years 1970 to 2554.
 func (t Time) Add(d time.Duration) Time {
-	if _, fits := t.add(d); !fits && declared.plugin.Strict {
+	sum, fits := t.add(d)
+	if !fits {
 		panic(timeOutOfRange)
 	}
-	if d < 0 {
-		return t - min(t, Time(-d))
-	}
-	return t + min(math.MaxUint64-t, Time(d))
+	return sum
 }
 
 func (t Time) add(d time.Duration) (sum Time, fits bool) {

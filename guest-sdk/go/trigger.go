@@ -26,7 +26,7 @@ func Route(pattern string, headers ...string) CommandOption {
 	}
 }
 
-// BodyBytesMax makes a [Route] refuse a larger body before that enters the log. The unsigned writes of a strict plugin have
+// BodyBytesMax makes a [Route] refuse a larger body before that enters the log. Unsigned writes have
 // 64 KiB by default.
 func BodyBytesMax(bytes uint32) CommandOption {
 	return func(c *command) { c.trigger.bodyMax = strconv.FormatUint(uint64(bytes), 10) }

@@ -2,7 +2,6 @@
 
 use core::fmt;
 use core::ops::{Add, AddAssign, Sub, SubAssign};
-use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 use std::time::SystemTime;
 
@@ -17,8 +16,7 @@ use crate::bindings::system::wasi::clocks::{monotonic_clock, wall_clock};
 ///
 /// Its date moves when the clock is corrected, so store dates as a [`Timestamp`](crate::Timestamp).
 ///
-/// Its range is the years 1970 to 2554. If adding or subtracting a duration leaves it, a strict plugin panics. In other
-/// plugins the result stops at the end, as that of [`Time::saturating_add`] does.
+/// Its range is the years 1970 to 2554. If adding or subtracting a duration leaves it, the command panics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
@@ -26,21 +24,12 @@ pub struct Time(u64);
 pub(crate) const OUT_OF_RANGE: &str =
     "a Time must be in the years 1970 to 2554; use a Timestamp for dates";
 
-static CHECKS_OVERFLOW: AtomicBool = AtomicBool::new(false);
-
-/// Makes `+` and `-` panic at the ends of the range.
-pub(crate) fn check_overflow() {
-    CHECKS_OVERFLOW.store(true, Ordering::Relaxed);
-}
-
-/// The result of an operator that has left the range at this end.
+#[cold]
 #[track_caller]
-fn overflowed(end: Time) -> Time {
-    assert!(
-        !CHECKS_OVERFLOW.load(Ordering::Relaxed),
+fn overflowed() -> ! {
+    panic!(
         "a Time must be in the years 1970 to 2554; use checked_add or saturating_add, or the same for sub"
-    );
-    end
+    )
 }
 
 impl Time {
@@ -167,7 +156,7 @@ impl Add<Duration> for Time {
     fn add(self, duration: Duration) -> Time {
         match self.checked_add(duration) {
             Some(sum) => sum,
-            None => overflowed(Time::MAX),
+            None => overflowed(),
         }
     }
 }
@@ -186,7 +175,7 @@ impl Sub<Duration> for Time {
     fn sub(self, duration: Duration) -> Time {
         match self.checked_sub(duration) {
             Some(difference) => difference,
-            None => overflowed(Time::EPOCH),
+            None => overflowed(),
         }
     }
 }
@@ -220,11 +209,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arithmetic_stops_at_the_ends() {
+    fn saturating_arithmetic_stops_at_the_ends() {
         let second = Duration::from_secs(1);
         assert_eq!(Time::from_secs(2) - second, Time::from_secs(1));
-        assert_eq!(Time::EPOCH - second, Time::EPOCH);
-        assert_eq!(Time::MAX + second, Time::MAX);
+        assert_eq!(Time::EPOCH.saturating_sub(second), Time::EPOCH);
+        assert_eq!(Time::MAX.saturating_add(second), Time::MAX);
         assert_eq!(Time::from_secs(3) - Time::from_secs(1), second * 2);
         assert_eq!(Time::from_secs(1) - Time::from_secs(3), Duration::ZERO);
     }

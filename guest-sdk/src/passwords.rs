@@ -4,7 +4,6 @@ use core::cell::Cell;
 use core::fmt;
 use core::marker::PhantomData;
 
-use crate::bindings::hostd::plugin::log;
 use crate::plugin::import_typed;
 use crate::schema::{Type, Types};
 use crate::{Argument, ArgumentType, FromReply, IntoReply, Reply, ReplyBuffer, Result, Value};
@@ -114,15 +113,12 @@ fn examine(word: &str) {
 
 /// Ends a write. One that succeeds without a look at its attempt accepts any password.
 #[inline]
-pub(crate) fn check_examined(has_succeeded: bool, is_strict: bool) {
+pub(crate) fn check_examined(has_succeeded: bool) {
     const MISTAKE: &str = "the command has succeeded without calling `matches` of its password attempt, so it accepts any \
                            password; call it in any case, with `None` if there is no account";
     if UNEXAMINED.get() != 0 {
         UNEXAMINED.set(0);
-        if has_succeeded {
-            assert!(!is_strict, "{MISTAKE}");
-            log::write(log::Level::Warn, MISTAKE);
-        }
+        assert!(!has_succeeded, "{MISTAKE}");
     }
 }
 

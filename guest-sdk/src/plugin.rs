@@ -59,8 +59,8 @@ pub trait Plugin {
 
     /// Whether it does without the reset of its memory after each call.
     const KEEPS_MEMORY: bool = false;
-    /// Whether its likely mistakes are errors.
-    const STRICT: bool = false;
+    /// Arguments and fields of plain text that are named like passwords, and are none.
+    const NOT_PASSWORDS: &'static [&'static str] = &[];
 
     /// Runs once in each instance, before anything else.
     fn init() {}
@@ -267,7 +267,7 @@ fn call<P: Plugin>(writes: bool, command: &[u8], arguments: &mut Arguments) -> R
     match dispatch::find(P::SLOTS, command).map(|entry| entry.runner) {
         Some(Runner::Write(run)) if writes => {
             let outcome = run(&mut Context::new(), arguments);
-            crate::passwords::check_examined(outcome.is_ok(), P::STRICT);
+            crate::passwords::check_examined(outcome.is_ok());
             outcome
         }
         Some(Runner::Read(run)) if !writes => run(&View::new(), arguments),
@@ -305,9 +305,6 @@ fn start<P: Plugin>() {
         HAS_STARTED.store(true, Ordering::Relaxed);
         // The trap that follows a panic has no text.
         std::panic::set_hook(Box::new(crate::log::write_panic));
-        if P::STRICT {
-            crate::clock::check_overflow();
-        }
         P::init();
         #[cfg(feature = "log")]
         crate::log::set_logger();

@@ -80,7 +80,7 @@ pub fn run(version: &'static str) -> ExitCode {
         Command::Plugin(command) => plugin::run(&global, command),
         Command::Migration(command) => migration::run(&global, command),
         Command::Deploy(arguments) => deploy::run(&global, &arguments),
-        Command::Rollback(arguments) => deploy::rollback::run(&global, arguments),
+        Command::Rollback(arguments) => deploy::rollback::run(&global, &arguments),
         Command::Completion { shell } => completion(&global, shell),
         Command::InstallFiles(to) => {
             hostd_install::install_files(Arguments::command(), &to).map_err(Exit::Io)

@@ -12,7 +12,6 @@ import { posts, resets, users } from "./tables";
 import { uploads } from "./uploads";
 
 export default plugin({
-  strict: true,
   logins: true,
   tables: [users, resets, posts, ...confirm.tables, ...github.tables, ...uploads.tables],
   queries: { newest },

@@ -57,6 +57,7 @@ impl Language {
         };
         let steps = steps::read(directory, self)?;
         let mut component = build(directory, &steps, options)?;
+        crate::collections::append(directory, &mut component)?;
         steps::append(&steps, &mut component)?;
         Ok(component)
     }

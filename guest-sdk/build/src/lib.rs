@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod cargo;
+mod collections;
 mod component;
 mod environment;
 mod getrandom;
@@ -112,6 +113,7 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
         })
         .with_context(|| format!("package `{}` does not make a plugin", package.name))?;
     lines.append_to(&mut component);
+    collections::append(package.directory(), &mut component)?;
     steps::append(&steps, &mut component)?;
     Ok(Plugin {
         name: package.name,

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 
 /// The major and minor version of the oldest copy that fits this build.
-const VERSION_MIN: [u32; 2] = [0, 7];
+const VERSION_MIN: [u32; 2] = [0, 8];
 
 /// Checks the SDK in a directory. A checkout of hostd has no file `VERSION`, and passes.
 pub(crate) fn check(sdk: &Path) -> Result<()> {
@@ -33,11 +33,11 @@ mod tests {
             std::fs::write(sdk.path().join("VERSION"), version).unwrap();
             check(sdk.path())
         };
-        for version in ["0.7.0", "0.10.1\n", "1.0.0"] {
+        for version in ["0.8.0", "0.10.1\n", "1.0.0"] {
             with(version).unwrap();
         }
-        let error = with("0.6.9").unwrap_err().to_string();
-        assert!(error.contains("0.6.9 is too old"), "{error}");
+        let error = with("0.7.9").unwrap_err().to_string();
+        assert!(error.contains("0.7.9 is too old"), "{error}");
         assert!(error.contains("`hostctl plugin sdk`"), "{error}");
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
         quote!((#name, #value))
     });
     let (groups, queries) = (&arguments.groups, &arguments.queries);
-    let (keeps_memory, strict) = (arguments.keeps_memory, arguments.strict);
+    let (keeps_memory, not_passwords) = (arguments.keeps_memory, &arguments.not_passwords);
     let init = arguments.init.iter();
     let data = schema::data(&arguments, &methods);
     let declarations = schema::declarations(&arguments, owner);
@@ -102,7 +102,7 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                 };
                 const ERRORS: __sdk::Errors = #errors;
                 const KEEPS_MEMORY: bool = #keeps_memory;
-                const STRICT: bool = #strict;
+                const NOT_PASSWORDS: &'static [&'static str] = &[#(#not_passwords),*];
                 const REDIS: &'static [&'static [__sdk::RedisInfo]] = &[
                     <#owner as Commands>::REDIS,
                     #(<#groups as Commands>::REDIS),*

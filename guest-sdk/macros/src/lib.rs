@@ -84,7 +84,7 @@ use syn::Error;
 /// - `limits = [fuel_per_command = 500_000_000, …]`: limits of which it needs more than the default. An admin can overrule them.
 /// - `init = prepare`: a function that runs before the first call, and sees no state, time or random numbers. Each call starts
 ///   with the statics that it has filled;
-/// - `strict = true`: likely mistakes fail the build or the call. Without it, they are warnings;
+/// - `not_passwords = ["smtp_password"]`: arguments of plain text that are named like passwords, and are none;
 /// - `keeps_memory = true`: statics live on after a call, until a node drops them. No result may depend on them;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
@@ -139,7 +139,7 @@ pub fn commands(arguments: TokenStream, item: TokenStream) -> TokenStream {
 /// | `status = 201` | The status of a success. A `hostd_sdk::TypedResponse` can choose one of several, as in `status = [200, 201]`. |
 /// | `errors = [("taken", 409, Errors), ("invalid_argument", 422)]` | Gives rejections a status, and a body for `Rejection::with_body`. |
 /// | `style = ["ignore-unknown"]` | The conventions of the API, as `docs/reference/plugins/routes.md` lists them. |
-/// | `body_bytes_max = 1_048_576` | A larger body is refused before it enters the log. The unsigned writes of a strict plugin have 64 KiB by default. |
+/// | `body_bytes_max = 1_048_576` | A larger body is refused before it enters the log. Unsigned writes have 64 KiB by default. |
 /// | `cross_origin = true` | Pages of other origins may post to it, as a login provider's callback does. It ignores the site's cookie. |
 /// | `commit_on_error = true` | Its writes stay when it answers with a status of 400 or more, as for a count of failed attempts. A rejection still undoes them. |
 /// | `signature = "github", secret_file = "NAME"` | Only signed deliveries reach it, in the style `standard`, `stripe` or `github`. The file is in the directory of `hostd --webhook-secrets`. |

@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     pub(crate) redis_errors: bool,
     pub(crate) init: Option<Path>,
     pub(crate) keeps_memory: bool,
-    pub(crate) strict: bool,
+    pub(crate) not_passwords: Vec<Expr>,
     pub(crate) tables: Vec<Type>,
     pub(crate) queries: Vec<Path>,
     pub(crate) topics: Vec<Topic>,
@@ -166,7 +166,11 @@ impl Arguments {
         } else if path.is_ident("keeps_memory") {
             self.keeps_memory = meta.value()?.parse::<LitBool>()?.value;
         } else if path.is_ident("strict") {
-            self.strict = meta.value()?.parse::<LitBool>()?.value;
+            if !meta.value()?.parse::<LitBool>()?.value {
+                return Err(meta.error("every plugin is strict; remove this option"));
+            }
+        } else if path.is_ident("not_passwords") {
+            self.not_passwords = list(meta)?;
         } else if path.is_ident("errors") {
             let wording: LitStr = meta.value()?.parse()?;
             self.redis_errors = match wording.value().as_str() {
@@ -181,7 +185,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, queries, topics, settings, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory, strict or errors",
+                "expected name, version, summary, groups, tables, queries, topics, settings, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory, not_passwords or errors",
             ));
         }
         Ok(())

@@ -87,8 +87,10 @@ pub(crate) fn document<P: Plugin>(types: &mut Types) -> String {
                     .append("}");
             });
     }
-    if P::STRICT {
-        json.key("strict").raw("true");
+    json.key("strict").raw("true");
+    if !P::NOT_PASSWORDS.is_empty() {
+        json.key("not_passwords")
+            .array(P::NOT_PASSWORDS, |json, name| _ = json.text(name));
     }
     if P::CONVERTS_ONLY_LISTED {
         json.key("converts_only_listed").raw("true");

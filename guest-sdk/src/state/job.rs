@@ -145,7 +145,7 @@ impl<'ctx, S: StateValue, A: Access> Job<'ctx, S, A> {
 
 impl<S: StateValue> Job<'_, S, ReadWrite> {
     /// Starts the job. Its first step gets `state`, and runs after this command. A job that has failed continues with
-    /// this state. To replace the state of a running job, cancel it first: otherwise a strict plugin's command fails.
+    /// this state. To replace the state of a running job, cancel it first: otherwise the command fails.
     ///
     /// A step can start or cancel its own job. That replaces what it returns.
     ///

@@ -142,7 +142,7 @@ impl<R: Row, F, S: Projection> Query<R, F, S> {
         self.with(b'=', &value)
     }
 
-    /// Only the rows whose next field is in this range. In a strict plugin, no range has `None`, and `None` as an end
+    /// Only the rows whose next field is in this range. No range has `None`, and `None` as an end
     /// is no end.
     pub fn range(self, range: impl Bounds<F::First>) -> Query<R, (), S>
     where

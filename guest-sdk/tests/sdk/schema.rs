@@ -177,7 +177,7 @@ fn the_schema_has_commands_and_data() {
 fn with_redis_errors_the_host_checks_only_compound_arguments() {
     assert_eq!(
         <Plain as Guest>::schema(),
-        r#"{"commands":[{"name":"sum","arguments":[{"type":"i32","unchecked":true}],"reply":"i32","rejections":[]}],"types":{}}"#
+        r#"{"commands":[{"name":"sum","arguments":[{"type":"i32","unchecked":true}],"reply":"i32","rejections":[]}],"strict":true,"types":{}}"#
     );
     assert!(<Listing as Guest>::schema().contains(r#"[{"type":{"list":"i32"}}]"#));
 }

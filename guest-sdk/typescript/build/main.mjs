@@ -72,8 +72,8 @@ async function snapshot(work, steps) {
   await writeFile(join(work, "globals.json"), JSON.stringify(globals));
   await writeFile(join(work, "unused.json"), JSON.stringify([...loaded.unused, ...unusedImports(code)]));
   const mistakes = await findMistakes(lines.files, loaded);
-  if (loaded.schema.strict && mistakes.length > 0) throw new BuildError(mistakes.join("\n"));
-  return warnings + mistakes.map((mistake) => `warning: ${mistake}\n`).join("");
+  if (mistakes.length > 0) throw new BuildError(mistakes.join("\n"));
+  return warnings;
 }
 
 const work = process.argv[2] ?? "target";

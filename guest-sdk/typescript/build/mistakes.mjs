@@ -1,5 +1,5 @@
-// Finds code that passes the type checker, and in a plugin does not do what it says. A finding fails the build of a strict
-// plugin, so each rule leaves out the cases in which the code can be right.
+// Finds code that passes the type checker, and in a plugin does not do what it says. A finding fails the
+// build, so each rule leaves out the cases in which the code can be right.
 
 import { resolve } from "node:path";
 import process from "node:process";

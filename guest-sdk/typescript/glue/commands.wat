@@ -24,10 +24,6 @@
   (i32.store (local.get $bucket) (local.get $command))
   (global.get $UNDEFINED))
 
-(func (export "native:isReading") (param i32 i64 i32 i32) (result i64)
-  (if (i32.eqz (global.get $running)) (then (return (global.get $FALSE))))
-  (select (global.get $FALSE) (global.get $TRUE) (i32.load offset=16 (global.get $running))))
-
 (func (export "native:declaration") (param i32 i64 i32 i32) (result i64)
   (if (i32.eqz (global.get $running)) (then (return (global.get $UNDEFINED))))
   (call $JS_DupValue (global.get $context) (i64.load offset=24 (global.get $running))))

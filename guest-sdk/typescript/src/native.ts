@@ -78,8 +78,6 @@ export interface Native {
   addCommand(this: void, name: number, nameSize: number, writes: boolean, ...steps: CommandSteps): void;
   /** That of the running command. */
   declaration(this: void): string | undefined;
-  /** Whether the running command is a read. */
-  isReading(this: void): boolean;
 
   // The byte strings that the running export has got. They are gone when the host returns other bytes.
   wordCount(this: void): number;

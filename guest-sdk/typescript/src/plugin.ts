@@ -74,8 +74,10 @@ export interface PluginOptions {
    * starts with the values that they have when the modules are loaded.
    */
   keepsMemory?: boolean;
-  /** Makes likely mistakes fail the build or the call, such as a property of a row that its record does not declare. */
-  strict?: boolean;
+  /** Arguments and fields of plain text that are named like passwords, and are none. */
+  notPasswords?: readonly string[];
+  /** Has no effect, because every plugin is strict. */
+  strict?: true;
 
   /** The version of its stored data; 1 by default. Raise it if the code cannot read the old data. */
   stateVersion?: number;
@@ -115,6 +117,7 @@ const OPTIONS = {
   watched: true,
   limits: true,
   keepsMemory: true,
+  notPasswords: true,
   strict: true,
   stateVersion: true,
   reads: true,

@@ -70,7 +70,7 @@ export function listQueries(queries: Record<string, DeclaredQuery>): void {
     if (!unlisted.delete(declared)) throw new TypeError(`'${name}' is listed twice in \`queries\`, or is no query`);
     declared.id = hash(utf8(name)) | 0;
     const hasOptional = declared.args.kind === "record" && declared.args.fields.some(({ shape }) => shape.kind === "option");
-    declared.check = new PropertyChecks(`the query '${name}'`, hasOptional).of(declared.args);
+    declared.check = hasOptional ? new PropertyChecks(`the query '${name}'`).of(declared.args) : undefined;
     planOf(declared.result);
   }
   for (const { sql } of unlisted) throw new TypeError(`add this query to \`queries\` of the plugin: ${sql.trim()}`);

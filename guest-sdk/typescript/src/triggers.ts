@@ -16,7 +16,7 @@ export interface RouteOptions<Method extends string = "GET" | WriteMethod> {
   status?: number;
   /** The conventions of the API, where they differ from hostd's. */
   style?: readonly Style[];
-  /** A larger body is refused before it enters the log. The unsigned writes of a strict plugin have 64 KiB by default. */
+  /** A larger body is refused before it enters the log. Unsigned writes have 64 KiB by default. */
   bodyBytesMax?: number;
   /** Lets pages of other origins post to the route, as a login provider's callback does. It then ignores the site's cookie. */
   crossOrigin?: boolean;

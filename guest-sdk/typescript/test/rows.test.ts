@@ -21,8 +21,8 @@ type Change = (row: Infer<typeof Order>) => unknown;
 
 const order = { id: 1, status: "open", n: 0, items: [{ id: 7 }] };
 
-function orders(strict = false): Rows {
-  const rows = new Rows(table("orders", Order, { key: ["id"], strict }).layout);
+function orders(): Rows {
+  const rows = new Rows(table("orders", Order, { key: ["id"] }).layout);
   rows.put(order);
   return rows;
 }
@@ -74,11 +74,8 @@ test("a misspelt field is an error at any depth", () => {
   }
 });
 
-test("other undeclared properties are left out, unless the table is strict", () => {
+test("other undeclared properties are refused too", () => {
   for (const more of [{ notify: true }, { delete: false }, { Comment: "a", comment: undefined }]) {
-    const rows = orders();
-    rows.put({ ...order, ...more });
-    assert.deepEqual(rows.get(1), order);
-    assert.throws(() => orders(true).put({ ...order, ...more }), /would lose the property/);
+    assert.throws(() => orders().put({ ...order, ...more }), /would lose the property/);
   }
 });

@@ -83,23 +83,11 @@ impl Site {
         }
     }
 
-    /// Whether browsers may keep the file with this path, such as `/assets/index-B1a2c3D4.js`, without asking again.
-    pub fn is_immutable(&self, path: &str) -> bool {
-        if let Some(folders) = &self.immutable {
-            return folders.iter().any(|it| path.starts_with(it));
-        }
-        // Vite ends the name with a dash and eight characters of Base64. A word in lowercase is more likely a person's choice.
-        let stem = path
-            .strip_prefix("/assets/")
-            .and_then(|it| it.rsplit_once('.'));
-        match stem.and_then(|(stem, _)| stem.as_bytes().last_chunk::<9>()) {
-            Some([b'-', hash @ ..]) => {
-                hash.iter()
-                    .all(|it| it.is_ascii_alphanumeric() || b"-_".contains(it))
-                    && hash[1..].iter().any(u8::is_ascii_uppercase)
-            }
-            _ => false,
-        }
+    /// Whether the file with this path is in a folder of `immutable`. Without that key, it is `None`,
+    /// and the bundler's manifest decides.
+    pub fn is_immutable(&self, path: &str) -> Option<bool> {
+        let folders = self.immutable.as_ref()?;
+        Some(folders.iter().any(|it| path.starts_with(it)))
     }
 }
 

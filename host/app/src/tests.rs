@@ -422,19 +422,11 @@ fn a_site_has_defaults_and_an_environment_replaces_its_keys() {
         ("kv", "/api", "/v1")
     );
     assert_eq!(staging.path.as_deref(), Some(Path::new("dist")));
-    for (path, by_vite) in [
-        ("/assets/index-B1a2-3D_.js", true),
-        ("/assets/logo-original.png", false),
-        ("/assets/icon-1024x768.png", false),
-        ("/index-B1a2c3D4.js", false),
-    ] {
-        assert_eq!(
-            (dev.is_immutable(path), staging.is_immutable(path)),
-            (by_vite, false),
-            "{path}"
-        );
-    }
-    assert!(staging.is_immutable("/x/a") && !staging.is_immutable("/xy/a"));
+    assert_eq!(dev.is_immutable("/assets/index-B1a2c3D4.js"), None);
+    assert_eq!(
+        ["/x/a", "/xy/a"].map(|it| staging.is_immutable(it)),
+        [Some(true), Some(false)]
+    );
     for (lines, error) in [
         ("api = '/'", "must be a path"),
         ("api = '/v1/call'", "hostd itself answers"),

@@ -34,24 +34,9 @@ const LATER: &str = "this is not available at present; try again later";
 pub(crate) enum Audience {
     Operators,
     Visitors,
-    /// The messages of a strict plugin's traps are all for its developer.
-    VisitorsOfStrict,
 }
 
 impl Audience {
-    /// These readers, on the site of a plugin.
-    pub(crate) fn on_site(
-        self,
-        plugin: Option<&str>,
-        is_strict: impl FnOnce(&str) -> bool,
-    ) -> Self {
-        if self == Self::Visitors && plugin.is_some_and(is_strict) {
-            Self::VisitorsOfStrict
-        } else {
-            self
-        }
-    }
-
     /// The error with the message for these readers. Its code, by which programs decide, stays the same.
     pub(crate) fn adapt(self, mut refused: Refused) -> Refused {
         let is_of_plugin = refused.plugin_code.is_some();
@@ -93,7 +78,8 @@ impl Audience {
         } else {
             OPERATOR_WORDS.len()
         }];
-        let is_internal = code == "fault" || (code == "trapped" && self == Self::VisitorsOfStrict);
+        // The messages of traps are all for the plugin's developer.
+        let is_internal = matches!(code, "fault" | "trapped");
         if !is_internal && !words.iter().any(|word| message.contains(word)) {
             return None;
         }

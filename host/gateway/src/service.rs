@@ -19,11 +19,6 @@ use crate::device::Device;
 use crate::live::Live;
 use crate::trace::Trace;
 
-/// Whether a plugin runs, and is strict.
-pub(crate) fn is_strict(service: &impl Service, plugin: &str) -> bool {
-    service.schema(plugin).is_some_and(|it| it.is_strict())
-}
-
 /// Answers clients' requests, for all frontends.
 ///
 /// The returned futures are polled on the connection's own task, together with all others of that connection: they must not

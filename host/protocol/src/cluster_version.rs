@@ -226,3 +226,17 @@ pub const VERSION_FIRST_ATTEMPTS: u32 = 17;
 
 /// Nodes that have all moved can log a pause of the outbox.
 pub const VERSION_MOVE_PAUSE: u32 = 17;
+
+/// Deploys, upgrades by hand and rollbacks are numbered changes in one history, and a rollback has
+/// a target. It stops if it would lose a value, and what it sets aside comes back with a deploy.
+pub const VERSION_CHANGES: u32 = 17;
+
+/// A migration that meets duplicates goes on, and lists them when it fails.
+pub const VERSION_LISTED_DUPLICATES: u32 = 17;
+
+/// The guards of secrets and passwords also hold for a plugin that is not strict. No plugin can
+/// answer with the JSON of a row that has a secret, and errors name no other row to outsiders.
+pub const VERSION_GUARDS: u32 = 17;
+
+/// An admin who deletes, replaces or gives away an account ends its logins.
+pub const VERSION_ACCOUNT_CHANGES: u32 = 17;

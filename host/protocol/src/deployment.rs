@@ -50,11 +50,20 @@ pub enum Step {
     Site(Box<Publication>),
     /// Remembers the values of the items that this run changes, for a rollback. From cluster version 16 on.
     Remember(u64, BTreeSet<Item>),
-    /// Forgets the last deploy, which this run has taken back. If an earlier step begins a migration, the steps after that one wait
+    /// Ends the rollback of this run. Without [`Step::GoBack`], it forgets the last deploy. If an earlier step begins a migration, the steps after that one wait
     /// in the state, and are applied when it takes over. From cluster version 16 on.
     TakenBack(u64),
     /// Holds settings ready for the version of this plugin that a later step activates. From cluster version 17 on.
     Stage(String, Box<StagedSettings>),
+    /// As [`Step::Remember`], for a rollback. From cluster version 17 on.
+    GoBack {
+        /// The run.
+        run: u64,
+        /// The number of the change to which it goes.
+        to: u64,
+        /// The items that it changes.
+        items: BTreeSet<Item>,
+    },
 }
 
 /// The settings that change when a version takes over. The state keeps them, so their encoding is fixed.

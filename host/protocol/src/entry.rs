@@ -300,6 +300,7 @@ impl Command {
             | Step::Site(_)
             | Step::Stage(..)
             | Step::Remember(..)
+            | Step::GoBack { .. }
             | Step::TakenBack(_) => return None,
             Step::Plugin(change) => Self::Plugin { principal, change },
             Step::Migration(change) => Self::Migration { principal, change },

@@ -31,6 +31,9 @@ pub struct UpgradeOptions {
     /// The version may have breaking changes. Only the client library checks that, so no node is told.
     #[serde(skip)]
     pub allow_breaking: bool,
+    /// The files of steps that have run may be edited. Only the client library checks that.
+    #[serde(skip)]
+    pub allow_edited_steps: bool,
 }
 
 impl UpgradeOptions {
@@ -175,6 +178,16 @@ pub enum MigrationRequest {
     Steps {
         /// The plugin's name.
         plugin: String,
+    },
+    /// A dry run of the rollback to a kept version. It repeats no calls, and is answered as
+    /// [`MigrationRequest::Trial`] is.
+    RollbackTrial {
+        /// BLAKE3 of the component.
+        digest: [u8; 32],
+        /// What the rollback may do to stored data.
+        options: UpgradeOptions,
+        /// [`UpgradeOptions::skip_invariants`].
+        skip_invariants: bool,
     },
 }
 

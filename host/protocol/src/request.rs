@@ -246,6 +246,8 @@ pub enum Request {
     },
     /// Failed and slow requests at all members. Answered by [`Response::Traces`].
     Traces(Box<crate::traces::TraceQuery>),
+    /// The history of deploys, upgrades and rollbacks. Answered by [`Response::Changes`].
+    Changes,
 }
 
 /// Work that reads the whole state.
@@ -441,6 +443,8 @@ pub enum Response {
     Traces(Box<crate::traces::Traces>),
     /// As [`Response::Watched`], with the rising positions of the keys or changes whose values are omitted.
     WatchedWithout(WatchItem, Vec<usize>),
+    /// The history of changes, the oldest first.
+    Changes(Vec<crate::rollback::PastChange>),
 }
 
 impl WatchItem {

@@ -57,15 +57,6 @@ impl Language {
         )
     }
 
-    /// How to make a plugin strict.
-    pub fn strict(self) -> &'static str {
-        self.choose(
-            "`strict = true` to #[plugin(…)]",
-            "`Strict: true` to hostd.Plugin",
-            "`strict: true` to plugin({ … })",
-        )
-    }
-
     pub(crate) fn timer_handler(self) -> &'static str {
         self.choose(
             "the method with #[wake]",

@@ -50,6 +50,9 @@ pub struct Schema {
     /// Limits of which the plugin needs more than the default, by their names in [`hostd_protocol::Limits`].
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<String, u64>,
+    /// Arguments and fields of plain text that are named like passwords, and are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_passwords: Vec<String>,
     /// Named types, for [`Type::Ref`].
     pub types: BTreeMap<String, Type>,
 }

@@ -30,6 +30,7 @@ mod job;
 mod keep;
 mod key;
 mod layout;
+mod leaks;
 mod lookup;
 mod marks;
 mod merge;
@@ -85,8 +86,9 @@ pub use layout::{
     Covering, End, Fields, Groups, Layout, Layouts, Link, Order, Selection, TOTALS_TAG, Total,
     is_cursor, project,
 };
+pub use leaks::Leaks;
 pub use merge::SCHEMA_BYTES_MAX;
-pub use migration::{Ledger, Leftover, Pair, Transition, Wipes};
+pub use migration::{Ledger, Leftover, Obstacles, Pair, Transition, Wipes};
 pub use ownership::{Ownership, OwnershipAction};
 pub use passwords::{FoundPassword, PASSWORD_BYTES_MAX, Password, Scheme, StoredHash};
 pub use pieces::{Pieces, Reference};

@@ -38,7 +38,8 @@ impl Schema {
         Ok(schema)
     }
 
-    /// Whether the plugin's likely mistakes are errors, from cluster version 16 on. Otherwise they are warnings.
+    /// Whether the plugin's likely mistakes are errors, from cluster version 16 on. Only components
+    /// of SDKs before 0.8, and those without an SDK, can lack that.
     pub fn is_strict(&self) -> bool {
         self.commands.first().is_some_and(|command| command.strict)
     }

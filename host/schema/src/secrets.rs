@@ -1,4 +1,4 @@
-//! What a plugin declares secret. It decides what tools show, and whether a strict plugin is accepted.
+//! What a plugin declares secret. It decides what tools show.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use hostd_protocol::past::SecretNames;
 use serde::Deserialize;
 
 use crate::steps::Step;
-use crate::{Field, Language, Schema, Settings, Type};
+use crate::{Field, Schema, Settings, Type};
 
 /// The owner of secret settings in [`SecretNames::fields`].
 const SETTINGS: &str = "settings";
@@ -61,31 +61,6 @@ impl Secrets {
     /// Whether the whole reply of one of its commands is secret.
     pub fn has_reply(&self, command: &str) -> bool {
         self.commands.iter().any(|marks| marks.name == command)
-    }
-
-    /// One sentence for each command whose reply has a table's record with a secret field, and is not declared secret.
-    pub fn exposed(&self, schema: &Schema, language: Language) -> Vec<String> {
-        let rows = schema.tables.iter().map(|table| &table.row);
-        let stored = schema.records_with_secrets(rows.collect());
-        if stored.is_empty() {
-            return Vec::new();
-        }
-        let open = schema
-            .commands
-            .iter()
-            .filter(|it| !self.has_reply(&it.name));
-        open.filter_map(|command| {
-            let replied = schema.records_with_secrets(vec![&command.reply]);
-            let record = replied.into_iter().find(|it| stored.contains(it))?;
-            Some(format!(
-                "`{}` replies with the secret field `{}` of a stored record, so its callers get it. Reply with a record that \
-                 lacks the field, or say that you mean it with {}",
-                command.name,
-                record.iter().find(|field| field.secret)?.name,
-                language.secret_reply()
-            ))
-        })
-        .collect()
     }
 
     /// Whether it passes a secret to this command of another plugin, or gets one from it.
@@ -259,7 +234,10 @@ impl Schema {
     }
 
     /// The records with a secret field among these types, at any depth.
-    fn records_with_secrets<'a>(&'a self, mut pending: Vec<&'a Type>) -> Vec<&'a [Field]> {
+    pub(crate) fn records_with_secrets<'a>(
+        &'a self,
+        mut pending: Vec<&'a Type>,
+    ) -> Vec<&'a [Field]> {
         let (mut records, mut visited) = (Vec::new(), BTreeSet::new());
         while let Some(ty) = pending.pop() {
             pending.extend(ty.children());
@@ -307,25 +285,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn a_reply_with_a_stored_secret_must_be_declared_secret() {
-        let record =
-            |name: &str| json!({"record": [{"name": name, "type": "text", "secret": true}]});
-        let exported = json!({
-            "types": {"User": record("pin")},
-            "tables": [{"name": "users", "row": {"ref": "User"}}],
-            "commands": [
-                {"name": "list", "reply": {"list": {"ref": "User"}}},
-                {"name": "mine", "reply": {"ref": "User"}, "secret_reply": true},
-                {"name": "invite", "reply": record("token")},
-            ],
-        });
-        let secrets = Secrets::new(&exported.to_string()).unwrap();
-        let exposed = secrets.exposed(&serde_json::from_value(exported).unwrap(), Language::Go);
-        assert_eq!(exposed.len(), 1);
-        assert!(exposed[0].starts_with("`list` replies with the secret field `pin`"));
-    }
 
     fn version(table: &str, command: &str, secret: bool) -> Schema {
         let pin = json!({"name": "pin", "type": "text", "secret": secret});

@@ -187,7 +187,8 @@ fn confirmation(plan: &Plan, consent: Consent) -> Result<Confirmation, Exit> {
             .max(1),
         last_run: plan.last_run,
         changes: plan.changes.clone(),
-        allow_breaking: consent.allow_breaking,
+        // The verdict has told the two apart.
+        allow_breaking: consent.allow_breaking || consent.allow_edited_steps,
         options,
         skip_invariants: options.skip_invariants,
     })

@@ -1,7 +1,5 @@
 //! Gets a plan, and runs on it the checks of `plugin upgrade` and `plugin remove`, before anything changes.
 
-use std::time::Duration;
-
 use hostd_app::{App, FILE};
 use hostd_client::{Client, MigrationReport};
 use hostd_protocol::codec::FRAME_BYTES_MAX;
@@ -11,17 +9,14 @@ use hostd_schema::{Report, Severity};
 
 use super::build::{Built, refuse};
 use crate::args::Global;
-use crate::connect;
 use crate::exit::Exit;
 use crate::outbox::endpoint::settings;
 use crate::output::progress::Progress;
 use crate::plugin::compatibility::{Compatibility, Consent};
-use crate::plugin::{activate, remove};
+use crate::plugin::{activate, remove, versions};
 
 /// The largest state on which an upgrade is tried beforehand. A trial migrates it a second time, in the memory of one node.
 const TRIED_BYTES_MAX: u64 = 128 << 20;
-
-const TRIAL_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// Room in a request for everything but the components.
 const DECLARATIONS_BYTES: usize = 8 << 20;
@@ -69,9 +64,9 @@ impl Review {
                 if checked.foreign_state.is_some()
                     || known.is_some_and(|it| it.data_bytes <= TRIED_BYTES_MAX)
                 {
-                    let component = built.component(&version.digest);
+                    let component = Candidate::Component(built.component(&version.digest).to_vec());
                     plan.warnings
-                        .extend(checked.try_upgrade(global, component, consent).await?);
+                        .extend(checked.try_version(global, &component, consent).await?);
                 } else {
                     plan.warnings.push(format!(
                         "the state of {name} is large, so a migration is only checked while it runs; `hostctl plugin upgrade FILE \
@@ -88,11 +83,28 @@ impl Review {
         })
     }
 
-    /// The versions of a rollback are not tried, because hostctl does not have their components.
-    pub(super) async fn of_rollback(client: &Client, plan: Plan) -> Result<Self, Exit> {
-        let versions = plan.versions.iter().map(|it| Checked::of(it, None));
+    /// Only a dry run tries the versions. A rollback is urgent, and its migration has the same checks.
+    pub(super) async fn of_rollback(
+        global: &Global,
+        client: &Client,
+        mut plan: Plan,
+        dry_run: Option<Consent>,
+    ) -> Result<Self, Exit> {
+        let mut versions = Vec::new();
+        for version in &plan.versions {
+            let mut checked = Checked::of(version, None)?;
+            if let Some(consent) = dry_run
+                && version.can_be_tried
+                && !checked.compatibility.misreads()
+            {
+                let kept = Candidate::Stored(version.digest);
+                plan.warnings
+                    .extend(checked.try_version(global, &kept, consent).await?);
+            }
+            versions.push(checked);
+        }
         Ok(Self {
-            versions: versions.collect::<Result<_, _>>()?,
+            versions,
             others: check_others(client, &plan).await?,
             plan,
         })
@@ -167,21 +179,15 @@ impl Checked {
         })
     }
 
-    /// Lets a node try the upgrade on a copy of the state. Returns a warning if no node can do that now.
-    async fn try_upgrade(
+    /// Lets a node try the version on a copy of the state. Returns a warning if no node can do that now.
+    async fn try_version(
         &mut self,
         global: &Global,
-        component: &[u8],
+        version: &Candidate,
         consent: Consent,
     ) -> Result<Option<String>, Exit> {
         let name = &self.compatibility.0.plugin;
-        let trial = async |client: &Client| {
-            let _progress = Progress::start(&format!("a node tries the upgrade of {name}"));
-            Ok(client
-                .dry_run_report(component.to_vec(), 0, consent.options_with_tables())
-                .await)
-        };
-        match connect::with(&global.with_timeout(TRIAL_TIMEOUT), trial).await? {
+        match versions::trial(global, name, version, consent).await? {
             Ok(trial) => {
                 self.migration = trial.migration;
                 // Sample rows would put the data of users into the logs of CI.
@@ -190,7 +196,7 @@ impl Checked {
                 Ok(None)
             }
             Err(error) => Ok(Some(format!(
-                "the upgrade of {name} could not be tried, so a migration is only checked while it runs: {error}"
+                "the version of {name} could not be tried, so a migration is only checked while it runs: {error}"
             ))),
         }
     }

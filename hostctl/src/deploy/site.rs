@@ -1,6 +1,6 @@
 //! Builds the pages of `[site]`, reads and compresses them, and uploads the pieces that the cluster lacks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -92,13 +92,17 @@ pub(super) fn build(
             path.display()
         )));
     }
+    let bundled = bundled_files(&root).map_err(wrong)?;
     for (name, path) in folder.files {
         let mut file =
             read(&path, &name, pieces).map_err(|error| wrong(unreadable(&path, &error)))?;
         if let Some(declared) = site.rules.content_type(&name) {
             declared.clone_into(&mut file.content_type);
         }
-        let is_immutable = declared.is_immutable(&name) && !file.is_page();
+        let is_immutable = declared
+            .is_immutable(&name)
+            .unwrap_or_else(|| bundled.contains(&name))
+            && !file.is_page();
         let file = File {
             is_immutable,
             ..file
@@ -111,6 +115,37 @@ pub(super) fn build(
     }
     check(&site).map_err(wrong)?;
     Ok(site)
+}
+
+/// The files that Vite has named after their content, if it has written its manifest.
+fn bundled_files(root: &Path) -> Result<BTreeSet<String>, String> {
+    #[derive(Default, serde::Deserialize)]
+    #[serde(default)]
+    struct Chunk {
+        file: String,
+        css: Vec<String>,
+        assets: Vec<String>,
+    }
+    let path = root.join(".vite/manifest.json");
+    let chunks: BTreeMap<String, Chunk> = match std::fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),
+        Err(error) => return Err(unreadable(&path, &error)),
+        Ok(text) => serde_json::from_slice(&text).map_err(|error| {
+            format!(
+                "{} is no manifest of Vite: {error}; build the pages again",
+                path.display()
+            )
+        })?,
+    };
+    let files = chunks
+        .into_values()
+        .flat_map(|it| [it.css, it.assets, vec![it.file]].concat());
+    // A project can tell Vite to leave the hash out, which otherwise has eight characters.
+    let has_hash = |name: &String| {
+        let stem = name.rsplit_once('.').map_or("", |it| it.0);
+        matches!(stem.as_bytes().last_chunk::<9>(), Some([b'-', hash @ ..]) if !hash.iter().all(u8::is_ascii_lowercase))
+    };
+    Ok(files.filter(has_hash).map(|it| format!("/{it}")).collect())
 }
 
 /// Checks a site, and that its rules fit its files.

@@ -235,7 +235,7 @@ pub(super) async fn activate(
     let mut options = how.consent.options(checked.as_ref());
     options.reverts = how.reverts;
     // The verdict above has decided that.
-    options.allow_breaking = true;
+    (options.allow_breaking, options.allow_edited_steps) = (true, true);
     let kept = client.kept_rows().await.unwrap_or_default();
     let fuel = limits::raised_fuel(client).await;
     let progress = Progress::start("the nodes compile the plugin");

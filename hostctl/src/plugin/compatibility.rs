@@ -27,6 +27,9 @@ pub(crate) struct Consent {
     /// Go on although the version has breaking changes
     #[arg(long)]
     pub(crate) allow_breaking: bool,
+    /// Go on although the files of a step that has run were edited. The step does not run again
+    #[arg(long)]
+    pub(crate) allow_edited_steps: bool,
     /// Go on although the migration loses rows or values. Without --keep-old-values, erases what is left of a removed field or table whose name is used again
     #[arg(long)]
     allow_data_loss: bool,
@@ -83,13 +86,24 @@ impl Compatibility {
             report,
             ..
         } = &self.0;
+        let has_breaking = |is_edited_step| {
+            report
+                .of(Severity::Breaks)
+                .any(|it| it.is_edited_step() == is_edited_step)
+        };
         let (code, message) = if self.misreads() {
             let message = format!(
                 "{plugin} {version} would misread stored data, so nothing was changed; follow the advice, and try \
                  again with --dry-run"
             );
             ("incompatible_schema", message)
-        } else if report.has(Severity::Breaks) && !consent.allow_breaking {
+        } else if has_breaking(true) && !consent.allow_edited_steps {
+            let message = format!(
+                "{plugin} {version} has a step that was edited after it ran, so nothing was changed; undo the edit, or if it \
+                 changes no data, repeat the command with --allow-edited-steps"
+            );
+            ("breaking_changes", message)
+        } else if has_breaking(false) && !consent.allow_breaking {
             let advice = match foreign_state {
                 None => {
                     "if you are ready for them, repeat the command with --allow-breaking".into()
@@ -221,6 +235,20 @@ mod tests {
         assert!(passes(Severity::Safe, false) && passes(Severity::Unchecked, false));
         assert!(passes(Severity::Breaks, true) && !passes(Severity::Breaks, false));
         assert!(!passes(Severity::Misreads, true));
+    }
+
+    #[test]
+    fn an_edited_step_and_a_breaking_change_each_need_their_own_consent() {
+        let mut both = found(&[Severity::Breaks; 2]);
+        both.0.report.findings[0].change = hostd_schema::steps::EDITED.into();
+        for flags in [[false, true], [true, false], [true, true]] {
+            let consent = Consent {
+                allow_breaking: flags[0],
+                allow_edited_steps: flags[1],
+                ..Consent::default()
+            };
+            assert_eq!(both.verdict(consent, None).is_ok(), flags == [true; 2]);
+        }
     }
 
     #[test]

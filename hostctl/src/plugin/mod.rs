@@ -6,6 +6,7 @@ mod audit;
 mod blame;
 mod build;
 mod calls;
+pub(crate) mod changes;
 mod check;
 mod client;
 pub(crate) mod compatibility;
@@ -29,7 +30,7 @@ mod sdk;
 mod settings;
 mod show;
 mod test;
-mod versions;
+pub(crate) mod versions;
 mod world;
 
 use std::path::Path;

@@ -34,6 +34,8 @@ export default defineConfig({
   root: "web",
   plugins: [react(), mailbox, policy],
   clearScreen: false,
+  // By the manifest, hostd knows which files browsers may keep.
+  build: { manifest: true },
   server: {
     // app.toml has this address too.
     host: "127.0.0.1",

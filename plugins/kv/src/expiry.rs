@@ -149,8 +149,8 @@ impl Given {
         };
         let distance = Duration::from_millis(millis.unsigned_abs());
         let time = match (is_from_now, millis < 0) {
-            (true, false) => view.now() + distance,
-            (true, true) => view.now() - distance,
+            (true, false) => view.now().saturating_add(distance),
+            (true, true) => view.now().saturating_sub(distance),
             (false, false) => deadline_at(view, distance),
             (false, true) => Time::EPOCH,
         };

@@ -30,7 +30,7 @@ pub(crate) fn plan(ctx: &Context, name: &str, stream: &Stream) {
     if over {
         wake_by(ctx, name, ctx.now() + PACE);
     } else if let Some(age) = keep.age {
-        wake_by(ctx, name, ctx.now() + age.max(PACE));
+        wake_by(ctx, name, ctx.now().saturating_add(age.max(PACE)));
     }
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn enforce(ctx: &Context, name: &str, stream: &mut Stream) {
         // There may be more.
         ctx.timer(name).set(ctx.now());
     } else if let (Some(age), Some(row)) = (stream.keep.age, kept) {
-        wake_by(ctx, name, (row.2 + age).max(ctx.now() + PACE));
+        wake_by(ctx, name, row.2.saturating_add(age).max(ctx.now() + PACE));
     }
 }
 
@@ -63,7 +63,7 @@ fn cut(ctx: &Context, stream: &mut Stream) {
         stream.first = stream.first.max(stream.next.saturating_sub(count));
     }
     if let Some(age) = stream.keep.age {
-        stream.first = stream.search(ctx, |row| row.2 + age <= ctx.now());
+        stream.first = stream.search(ctx, |row| row.2.saturating_add(age) <= ctx.now());
     }
     if let Some(max) = stream.keep.bytes {
         let excess = stream.bytes.saturating_sub(max);

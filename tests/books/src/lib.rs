@@ -44,6 +44,10 @@ pub enum Kind {
     Fill,
     /// Adds an account.
     Seed,
+    /// Adds an empty table.
+    Table,
+    /// Adds an optional field to `o`.
+    Field,
 }
 
 /// A field for a schema.
@@ -65,6 +69,11 @@ impl Change {
     /// The name of its step.
     pub fn name(self) -> String {
         format!("{}_s{}", self.id + 1, self.id)
+    }
+
+    /// The table that it adds.
+    fn new_table(self) -> Value {
+        table(&format!("l{}", self.id), &[member("v", "i64")])
     }
 
     /// The id of the account that it adds.
@@ -122,10 +131,10 @@ impl Project {
         let mut fields = vec![member("of", "u32")];
         for change in &self.0 {
             match change.kind {
-                Kind::LookUp => {
+                Kind::LookUp | Kind::Field => {
                     fields.push(member(&format!("c{}", change.id), json!({"option": "i64"})));
                 }
-                Kind::Fill => tables.push(table(&format!("l{}", change.id), &[member("v", "i64")])),
+                Kind::Fill | Kind::Table => tables.push(change.new_table()),
                 _ => {}
             }
         }
@@ -226,6 +235,10 @@ impl Project {
                 );
                 json!({"table": new, "action": "create", "key": ["id"], "fill_from": name, "after": output})
             }
+            Kind::Table => create(&change.new_table()),
+            Kind::Field => {
+                json!({"table": "o", "after": [member(&format!("c{}", change.id), json!({"option": "i64"}))]})
+            }
             Kind::Seed => {
                 let id = change.seed_id();
                 json!({"table": name, "seed": [{"id": id, value: self.factor(change.table, id).to_string()}]})
@@ -243,6 +256,10 @@ pub enum Write {
     Delete(usize, u32),
     /// Lets a row refer to an account of the first table.
     Order(u32, u32),
+    /// Sets a row in the table of a step. It has the step's id, the row's id and the value.
+    Row(usize, u32, i64),
+    /// As `Order`, with the value 1 in the field of the step with this id.
+    Note(usize, u32, u32),
 }
 
 /// The rows that the plugin must have.
@@ -254,7 +271,7 @@ pub struct Model {
     accounts: [BTreeMap<u32, i64>; 2],
     /// The account of each row of `o`, and its copies by their steps.
     orders: BTreeMap<u32, (u32, BTreeMap<usize, i64>)>,
-    /// The rows of the filled tables, by their steps.
+    /// The rows of the tables that steps have added, by these steps.
     filled: BTreeMap<usize, BTreeMap<u32, i64>>,
 }
 
@@ -273,6 +290,38 @@ impl Model {
         }
     }
 
+    /// A write to a table or a field that a step has added, if there is one.
+    pub fn choose_new(&self, random: u64) -> Option<Write> {
+        let [step, id, value, ..] = random.to_le_bytes();
+        let is_new = |it: &&Change| matches!(it.kind, Kind::Fill | Kind::Table | Kind::Field);
+        let all: Vec<_> = self.project.0.iter().filter(is_new).collect();
+        let (step, id) = (
+            all[usize::from(step).checked_rem(all.len())?],
+            u32::from(id % 12 + 1),
+        );
+        Some(match step.kind {
+            Kind::Field => Write::Note(step.id, id, *self.accounts[0].keys().next()?),
+            // No account has such a value, so no step would make this row.
+            _ => Write::Row(step.id, id, -1 - i64::from(value)),
+        })
+    }
+
+    /// The rows of `o` that have a value in the field of a step, each with its account.
+    pub fn notes(&self, step: usize) -> Vec<(u32, u32)> {
+        let noted = self.orders.iter().filter(|it| it.1.1.contains_key(&step));
+        noted.map(|(id, (of, _))| (*id, *of)).collect()
+    }
+
+    /// How many rows of the table of the step at this position its `fill` would not make again.
+    pub fn unlike_fill(&self, at: usize) -> usize {
+        let (change, before) = (self.project.0[at], self.project.before(at));
+        let made = |id: &u32| {
+            Some(self.accounts[change.table].get(id)? * before.factor(change.table, *id))
+        };
+        let rows = self.filled[&change.id].iter();
+        rows.filter(|(id, value)| made(id) != Some(**value)).count()
+    }
+
     /// The arguments of the command `write` for a version of its project.
     pub fn arguments(&self, version: &Version, write: Write) -> [Vec<u8>; 2] {
         match write {
@@ -286,6 +335,13 @@ impl Model {
             }
             Write::Delete(table, id) => version.delete(&self.project.names(table)[0], id),
             Write::Order(id, of) => version.put("o", &json!({"id": id, "of": of})),
+            Write::Row(step, id, value) => version.put(
+                &format!("l{step}"),
+                &json!({"id": id, "v": value.to_string()}),
+            ),
+            Write::Note(step, id, of) => {
+                version.put("o", &json!({"id": id, "of": of, format!("c{step}"): "1"}))
+            }
         }
     }
 
@@ -298,6 +354,10 @@ impl Model {
                 self.orders.retain(|_, it| table != 0 || it.0 != id);
             }
             Write::Order(id, of) => drop(self.orders.insert(id, (of, BTreeMap::new()))),
+            Write::Row(step, id, value) => {
+                _ = self.filled.entry(step).or_default().insert(id, value);
+            }
+            Write::Note(step, id, of) => drop(self.orders.insert(id, (of, [(step, 1)].into()))),
         }
     }
 
@@ -307,7 +367,10 @@ impl Model {
             self.orders
                 .values_mut()
                 .for_each(|it| _ = it.1.remove(&undone.id));
-            self.filled.remove(&undone.id);
+            // The rows of any other table come back with it.
+            if undone.kind == Kind::Fill {
+                self.filled.remove(&undone.id);
+            }
         }
         for (at, change) in next.0.iter().enumerate().skip(self.project.0.len()) {
             let stored = |table: usize| -> BTreeMap<_, _> {
@@ -322,6 +385,7 @@ impl Model {
                     .values_mut()
                     .for_each(|it| _ = it.1.insert(change.id, first[&it.0])),
                 Kind::Fill => drop(self.filled.insert(change.id, own)),
+                Kind::Table => _ = self.filled.entry(change.id).or_default(),
                 Kind::Seed => {
                     _ = self.accounts[change.table]
                         .entry(change.seed_id())
@@ -341,7 +405,8 @@ impl Model {
             let row = |(id, units): (&u32, &i64)| json!({"id": id, &value: (units * self.project.factor(number, *id)).to_string()});
             tables.insert(name, accounts.iter().map(row).collect());
         }
-        for (step, rows) in &self.filled {
+        let has_run = |step: usize| self.project.0.iter().any(|it| it.id == step);
+        for (step, rows) in self.filled.iter().filter(|it| has_run(*it.0)) {
             let rows = rows
                 .iter()
                 .map(|(id, value)| json!({"id": id, "v": value.to_string()}));

@@ -112,14 +112,9 @@ fn back_and_forth(cluster: &Cluster, load: &Load) -> Result<()> {
     let next = with_version(cluster, "ticket", VERSION, &later_version(8))?;
     for round in 0..ROUNDS {
         let told = file_ok(cluster, "upgrade", &next)?;
-        let expected = if round == 0 {
-            "upgraded"
-        } else {
-            "rolled back"
-        };
         ensure!(
-            told == format!("{expected}: ticket {}", later_version(8)),
-            "{told}, not {expected}"
+            told == format!("upgraded: ticket {}", later_version(8)),
+            "{told} in round {round}"
         );
         load.wait_for_more(20)?;
         let told = plugin_ok(cluster, &["rollback", "ticket"])?;
@@ -217,9 +212,10 @@ fn the_leader_dies_while_a_version_is_activated() {
         file_ok(cluster, "upgrade", &next)?;
         let load = Load::crowd(cluster)?;
         // In each round, the leader is killed at another moment of the activation.
-        for later in [0, 50, 150, 300] {
+        let versions = [VERSION.to_owned(), later_version(8)];
+        for (later, to) in [0, 50, 150, 300].into_iter().zip(versions.iter().cycle()) {
             let asked = asked_to_activate(cluster);
-            let rollback = beside(cluster, &["rollback", "ticket"]);
+            let rollback = beside(cluster, &["rollback", "ticket", "--to", to]);
             let later = Duration::from_millis(later);
             let leader = kill_the_leader_after_activate_is_asked(cluster, asked, later)?;
             joined(rollback)?.ok()?;

@@ -247,6 +247,27 @@ fn an_imported_hash_is_replaced_at_the_next_login() {
         );
         ensure!(log_in(address, "ada@example.com", "old secret")?.status == 200);
         ensure!(stored()? == replaced);
+
+        // An export leaves the hashes out, so it cannot replace the table.
+        hostctl.ok(["table", "export", "passwords", "users", "--to", &file])?;
+        let replace = [
+            "table",
+            "import",
+            "passwords",
+            "users",
+            &file,
+            "--replace",
+            "--yes",
+        ];
+        let refusal = hostctl.run(replace)?.stderr;
+        ensure!(refusal.contains("export with --secrets"), "{refusal}");
+        ensure!(stored()? == replaced);
+
+        // Guesses at the old hash do not delay the owner of a new one.
+        let mut guesses = (0..30).flat_map(|_| log_in(address, "ada@example.com", "a guess"));
+        ensure!(guesses.any(|it| it.status == 429));
+        import(BCRYPT)?.ok()?;
+        ensure!(log_in(address, "ada@example.com", "old secret")?.status == 200);
         Ok(())
     });
 }

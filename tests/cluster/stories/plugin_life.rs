@@ -30,6 +30,10 @@ enum Step {
 struct Model {
     /// The versions that have run on the data, in the order in which each was activated last.
     history: Vec<usize>,
+    /// The version before the newest installation or upgrade.
+    previous: Option<usize>,
+    /// Whether the field of version 1 went by a rollback, so that its values come back unasked.
+    is_set_aside: bool,
     runs: bool,
     /// Whether the row must have its owner.
     has_owner: bool,
@@ -54,7 +58,7 @@ impl Model {
             (Some(2), 0 | 1) => Verdict::Impossible,
             (Some(1), 0) => Verdict::NeedsConsent,
             (Some(0 | 1), 2) if !self.runs => Verdict::NeedsRunning,
-            (Some(0), 2) if self.history.contains(&1) => Verdict::NeedsChoice,
+            (Some(0), 2) if self.history.contains(&1) && !self.is_set_aside => Verdict::NeedsChoice,
             _ => Verdict::Accepted,
         }
     }
@@ -64,6 +68,9 @@ impl Model {
     }
 
     fn activate(&mut self, version: usize) {
+        if self.running() != Some(version) {
+            self.previous = self.history.last().copied();
+        }
         self.history.retain(|known| *known != version);
         self.history.push(version);
         self.runs = true;
@@ -107,9 +114,18 @@ impl Test<'_> {
             Step::Install(version) => self.activate(&["install", &file(version)?], version),
             Step::Upgrade(version) => self.activate(&["upgrade", &file(version)?], version),
             Step::Rollback => {
-                let mut earlier = self.model.history.iter().rev();
-                match earlier.nth(self.model.runs.into()) {
-                    Some(&version) => self.activate(&["rollback", "badges"], version),
+                let last = self.model.history.last().copied();
+                let target = if self.model.runs {
+                    self.model.previous
+                } else {
+                    last
+                };
+                match target {
+                    Some(version) => {
+                        self.activate(&["rollback", "badges"], version)?;
+                        self.model.previous = target;
+                        Ok(())
+                    }
                     None => self
                         .plugin(&["rollback", "badges"])?
                         .refused(4, "not_found")
@@ -136,10 +152,26 @@ impl Test<'_> {
         self.seen
             .insert(format!("{verdict:?}, runs {}", self.model.runs));
         let advises = |text: &str| told.stderr.contains(text);
-        let expected = if verdict == Verdict::Accepted { 0 } else { 4 };
+        if verdict == Verdict::NeedsConsent {
+            self.model.is_set_aside = words[0] == "rollback";
+        }
+        let is_rollback = verdict == Verdict::NeedsConsent && self.model.is_set_aside;
+        let passes = verdict == Verdict::Accepted || (is_rollback && !self.model.has_owner);
+        let expected = if passes { 0 } else { 4 };
         ensure!(told.code == Some(expected), "{verdict:?}: {told:?}");
         match verdict {
-            Verdict::Accepted => {}
+            _ if passes => {}
+            Verdict::NeedsConsent if is_rollback => {
+                ensure!(
+                    advises("in 1 row") && advises("--allow-data-loss"),
+                    "{told:?}"
+                );
+                self.check()?;
+                self.plugin(&[words, &["--allow-data-loss"]].concat())?
+                    .ok()?;
+                self.model.has_owner = false;
+            }
+            Verdict::Accepted => unreachable!("it passes"),
             Verdict::NeedsConsent => {
                 ensure!(
                     advises("repeat the command with --allow-breaking"),

@@ -458,7 +458,8 @@ fn a_load_and_the_feed_keep_every_value_and_only_whole_calls_are_seen() {
         let mut follower = Follower::start("follower", cluster, postgres, "extremes")?;
         follower.says("following")?;
         let text = "a\0\u{ffff}\\u0000\t\r\n\\.";
-        let twin = json!({"select": text, "at": "1969-12-31T23:59:59.999999998Z", "xmin": "NaN"});
+        let twin =
+            json!({"select": text, "at": "1969-12-31T23:59:59.999999998Z", "xmin": "Infinity"});
         let rows = json!([
             {"select": "", "at": "0001-01-01T00:00:00Z", "xmin": -0.0, "photo": ""},
             twin,
@@ -476,7 +477,7 @@ fn a_load_and_the_feed_keep_every_value_and_only_whole_calls_are_seen() {
         let text = json!("a\u{ffff}0\u{ffff}1\\u0000\t\r\n\\.");
         let expected = format!(
             "\"\"|0001-01-01 00:00:00+00|0||-0||||\\x|\n\
-             {text}|1969-12-31 23:59:59.999999+00|998||NaN|||||\n\
+             {text}|1969-12-31 23:59:59.999999+00|998||Infinity|||||\n\
              {text}|1969-12-31 23:59:59.999999+00|999|18446744073709551615|5e-324|9999-12-31|5000000:00:01.000001|1|\\x00ff|{{\"user\": {text}}}"
         );
         follower.brings(postgres, &query("extremes"), &expected)?;

@@ -101,8 +101,7 @@ fn a_version_without_a_command_needs_consent() {
         hostctl.ok(["plugin", "upgrade", &fixture("orders-next")?])?;
         let old = fixture("orders")?;
         for words in [
-            &["plugin", "rollback", "orders"][..],
-            &["plugin", "upgrade", &old],
+            &["plugin", "upgrade", &old][..],
             &["plugin", "upgrade", &old, "--dry-run"],
         ] {
             let told = hostctl.run(words)?;
@@ -110,8 +109,17 @@ fn a_version_without_a_command_needs_consent() {
             ensure!(told.refused(4, "rejected")?.contains("--allow-breaking"));
         }
         ensure!(schema(&hostctl)? != first);
-        hostctl.ok(["plugin", "rollback", "orders", "--allow-breaking"])?;
-        ensure!(schema(&hostctl)? == first);
+        let plan = hostctl.ok(["plugin", "rollback", "orders", "--dry-run"])?;
+        ensure!(
+            plan.contains("cancel") && schema(&hostctl)? != first,
+            "{plan}"
+        );
+        for _ in 0..2 {
+            hostctl.ok(["plugin", "rollback", "orders"])?;
+            ensure!(schema(&hostctl)? == first);
+        }
+        let list = hostctl.ok(["rollback", "--list"])?;
+        ensure!(list.matches("plugin rollback").count() == 1, "{list}");
         Ok(())
     });
 }

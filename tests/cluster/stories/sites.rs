@@ -121,6 +121,11 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
             ("/docs/index.html", "docs"),
             ("/grüße 1.txt", ""),
             (OLD, "old"),
+            ("/assets/report-2027-Jan.csv", "no hash"),
+            (
+                "/.vite/manifest.json",
+                &format!(r#"{{"index.html": {{"file": "{}"}}}}"#, &OLD[1..]),
+            ),
             ("/large.js", &script),
             ("/.env", "hidden"),
             ("/index.html~", "backup"),
@@ -225,7 +230,7 @@ fn a_rollback_takes_back_the_plugin_the_rules_and_the_pages_of_a_deploy() {
         hostctl.call(&["member", "1", "A", "bo@x", "owner"])?;
         let first = hostctl.run(["rollback", "--yes"])?;
         ensure!(
-            first.code == Some(4) && first.stderr.contains("but not the first"),
+            first.code == Some(4) && first.stderr.contains("has no deploy to take back"),
             "{first:?}"
         );
 
@@ -251,7 +256,7 @@ fn a_rollback_takes_back_the_plugin_the_rules_and_the_pages_of_a_deploy() {
             hostctl.run(["rollback"])?.refused(2, "usage")?;
             ensure!(visit()? == (403, "members-loose".into()), "{:?}", visit()?);
             if is_by_hand_first {
-                let told = hostctl.run(["plugin", "rollback", "members", "--allow-breaking"])?;
+                let told = hostctl.run(["plugin", "rollback", "members"])?;
                 let note = "also changed access rules and endpoints, and these stay; `hostctl rollback club`";
                 ensure!(
                     told.code == Some(0) && told.stderr.contains(note),
@@ -288,6 +293,7 @@ fn files_are_served(site: &str, script: &str) -> Result<()> {
             .header("cache-control")
             .is_some_and(|it| it.contains("immutable"))
     );
+    ensure!(get(site, "/assets/report-2027-Jan.csv")?.header("cache-control") == Some("no-cache"));
     ensure!(send(site, 307, "GET /docs?a", &[])?.header("location") == Some("/docs/?a"));
     for (path, text) in [
         ("/docs/", "docs"),

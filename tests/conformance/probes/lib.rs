@@ -1,21 +1,42 @@
-//! A strict plugin with the same commands in each language.
+//! A plugin with the same commands in each language.
 
 use hostd_sdk::prelude::*;
-use hostd_sdk::{Date, Timestamp};
+use hostd_sdk::{Date, HttpResponse, Timestamp};
 
 hostd_sdk::collections! {
     const TOTAL: Counter = "total";
     const SEEN: Map<String, Vec<u8>> = "seen";
 }
 
+#[derive(Record)]
+#[table(name = "users")]
+struct User {
+    #[key]
+    name: String,
+    #[secret]
+    api_key: String,
+}
+
 struct Votes;
 
-#[plugin(strict = true, topics = [noted: i64], settings = [fee: u64 = 7])]
+#[plugin(strict = true, topics = [noted: i64], settings = [fee: u64 = 7], tables = [User], not_passwords = ["smtp_password"])]
 impl Votes {
     /// Panics.
     #[write]
     fn crash(text: String) {
         panic!("bad {text}");
+    }
+
+    /// Panics with a secret.
+    #[write]
+    fn leak(#[secret] smtp_password: String) {
+        panic!("wrong {smtp_password}");
+    }
+
+    /// Answers with the JSON of a row.
+    #[read(route = "GET /user")]
+    fn user() -> HttpResponse {
+        HttpResponse::bytes("application/json", r#"{"name":"ada","api_key":"sk-4711"}"#)
     }
 
     /// Writes, and then rejects.

@@ -1,7 +1,8 @@
-// A strict plugin with the same commands in each language.
+// A plugin with the same commands in each language.
 package main
 
 import (
+	"encoding/json"
 	"time"
 
 	hostd "hostd.local/sdk"
@@ -16,6 +17,17 @@ var (
 	ok        hostd.None
 )
 
+type user struct {
+	Name   string `hostd:"key"`
+	APIKey string `hostd:"secret"`
+}
+
+var _ = hostd.NewTable[string, user]("users")
+
+type leakArgs struct {
+	SMTPPassword string `hostd:"secret"`
+}
+
 type dates struct {
 	hostd.Tuple
 	Day hostd.Date
@@ -23,10 +35,16 @@ type dates struct {
 }
 
 func init() {
-	hostd.Register(hostd.Plugin{Name: "votes", Strict: true})
+	hostd.Register(hostd.Plugin{Name: "votes", Strict: true, NotPasswords: []string{"smtp_password"}})
 	hostd.Write("crash", func(_ *hostd.Context, args struct{ Text string }) (hostd.None, error) {
 		panic("bad " + args.Text)
 	})
+	hostd.Write("leak", func(_ *hostd.Context, args leakArgs) (hostd.None, error) {
+		panic("wrong " + args.SMTPPassword)
+	})
+	hostd.Read("user", func(*hostd.View, hostd.None) (*hostd.HTTPResponse, error) {
+		return hostd.HTTPJSON(json.Marshal(user{"ada", "sk-4711"}))
+	}, hostd.Route("GET /user"))
 	hostd.Write("refuse", func(ctx *hostd.Context, args struct{ Code, Message string }) (hostd.None, error) {
 		total.Add(ctx, 1)
 		return ok, hostd.Reject(args.Code, "%s", args.Message)

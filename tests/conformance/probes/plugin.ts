@@ -1,8 +1,9 @@
-// A strict plugin with the same commands in each language.
+// A plugin with the same commands in each language.
 
-import { Rejection, duration, job, plugin, read, setting, t, topic, wake, write } from "@hostd/sdk";
+import { HttpResponse, Rejection, duration, job, plugin, read, setting, t, table, topic, wake, write } from "@hostd/sdk";
 
 const noted = topic("noted", t.i64);
+const users = table("users", t.record("User", { name: t.text, apiKey: t.text.secret() }), { key: ["name"] });
 const fee = setting("fee", t.u64, 7n);
 
 const countdown = job("countdown", {
@@ -74,11 +75,20 @@ const commands = {
     args: { id: t.text, delay: t.duration },
     run: (ctx, { id, delay }) => ctx.timer(id).setAfter(delay),
   }),
+  leak: write({
+    args: { smtpPassword: t.text.secret() },
+    run(_, { smtpPassword }) {
+      throw new Error(`wrong ${smtpPassword}`);
+    },
+  }),
+  user: read({ route: "GET /user", reply: HttpResponse, run: () => HttpResponse.json({ name: "ada", apiKey: "sk-4711" }) }),
 };
 
 export default plugin({
   strict: true,
   commands,
+  tables: [users],
+  notPasswords: ["smtp_password"],
   topics: [noted],
   settings: [fee],
   jobs: [countdown],

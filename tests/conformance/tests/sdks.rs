@@ -189,7 +189,7 @@ fn nested_calls_pass_records_and_failures_through_all_languages() -> Result<()> 
     assert_eq!(reply("call", 5)?, placed(1));
     assert_eq!(reply("try", 0)?, json!(["!free"]));
     assert_eq!(reply("try", 13)?, json!(["!trapped"]));
-    for (total, message) in [(0, "nothing is free"), (13, "RangeError: unlucky")] {
+    for (total, message) in [(0, "nothing is free"), (13, "the plugin panicked")] {
         let output = place("call", total)?;
         ensure!(output.stderr.contains(message), "{}", output.stderr);
     }
@@ -384,7 +384,19 @@ fn endless_loops_traps_and_early_clocks_are_shown_with_their_lines() -> Result<(
                 .output()?;
             Ok(String::from_utf8([output.stdout, output.stderr].concat())?)
         };
-        let built = run(&["build", "--out", "votes.wasm"])?;
+        let mut built = run(&["build", "--out", "votes.wasm"])?;
+        // Some mistakes fail the build, so the others need one without them.
+        let end =
+            "void table;\nexport default plugin({ commands: { spin, poll, recurse, hoard } });";
+        let others = match code.split_once("const Size = ") {
+            Some((start, _)) => format!("{start}{end}"),
+            None => code.replace("polls++", "_ = polls"),
+        };
+        if others != code {
+            ensure!(!directory.join("votes.wasm").exists(), "{built}");
+            std::fs::write(directory.join(file), others)?;
+            built += &run(&["build", "--out", "votes.wasm"])?;
+        }
         for (number, line) in (1..).zip(code.lines()) {
             let Some((_, name)) = line.rsplit_once(" // ") else {
                 let is_blamed = built.contains(&format!("{file}:{number}:"));
@@ -425,7 +437,8 @@ fn typescript_throws_before_the_stack_ends() -> Result<()> {
     let reply = hostctl.call(&["descend"])?;
     let is_deep = |levels: &str| levels.parse().is_ok_and(|it: u32| it >= 2000);
     ensure!(reply.split_whitespace().all(is_deep), "{reply}");
-    let abandoned = hostctl.run(["call", "abandon"])?.stderr;
+    hostctl.run(["call", "abandon"])?.refused(6, "trapped")?;
+    let abandoned = hostctl.ok(["plugin", "logs", "stress"])?;
     let overflow = "RangeError: Maximum call stack size exceeded";
     ensure!(abandoned.contains(overflow), "{abandoned}");
     Ok(())
@@ -520,7 +533,21 @@ fn examples_and_fixtures_pass_their_scripts(sdk: Sdk) -> Result<()> {
         for entry in sdk.directory().join(parent).read_dir()? {
             let directory = entry?.path();
             if directory.join("tests/scripts").is_dir() {
-                plugin(&directory, words)?;
+                let mut hostctl = Command::new(Artifacts::locate()?.hostctl);
+                let output = hostctl
+                    .arg("plugin")
+                    .args(words)
+                    .current_dir(&directory)
+                    .output()?;
+                let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+                ensure!(output.status.success(), "{}:\n{said}", directory.display());
+                // A caller does not get the message of a crash, so scripts name it in a comment.
+                for script in directory.join("tests/scripts").read_dir()? {
+                    let script = std::fs::read_to_string(script?.path()).unwrap_or_default();
+                    for line in script.lines().filter_map(|it| it.strip_prefix("# log: ")) {
+                        ensure!(said.contains(line), "the log lacks {line}:\n{said}");
+                    }
+                }
                 tested += 1;
             }
         }
@@ -678,7 +705,10 @@ fn all_nodes_compute_the_same(sdk: Sdk) -> Result<()> {
 
     churn(&cluster)?;
     let failed = cluster.hostctl().timeout("40s").run(["call", "fail"])?;
-    let message = failed.refused(6, "trapped")?;
+    failed.refused(6, "trapped")?;
+    let message = cluster
+        .hostctl()
+        .ok(["plugin", "logs", "stress", "--level", "error"])?;
     let place = message.split_once(sdk.source.trim_start_matches("src/"));
     let line = place.and_then(|(_, rest)| rest.strip_prefix(':')?.chars().next());
     ensure!(

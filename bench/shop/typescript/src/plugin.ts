@@ -72,7 +72,6 @@ const similar = read({
 });
 
 export default plugin({
-  strict: true,
   tables: [makers, products, orders],
   queries: { catalogue, search, revenue, candidates },
   commands: {

@@ -51,7 +51,7 @@ struct Seat {
 
 struct Shop;
 
-#[plugin(name = "shop", strict = true, tables = [Order], calls = ["ticket.ticket", "log.append"])]
+#[plugin(name = "shop", tables = [Order], calls = ["ticket.ticket", "log.append"])]
 impl Shop {
     /// The seat map.
     #[read(example = "seats")]

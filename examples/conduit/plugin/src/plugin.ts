@@ -17,7 +17,6 @@ const counted = invariant({
 });
 
 export default plugin({
-  strict: true,
   logins: true,
   tables: [users, follows, articles, bodies, tags, favorites, comments],
   queries: { fullArticle, filtered, followed, popularTags, commentsOn, oneComment },

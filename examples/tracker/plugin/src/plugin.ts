@@ -250,7 +250,6 @@ const ownership = [
 ];
 
 export default plugin({
-  strict: true,
   logins: true,
   tables: [users, teams, issues, files],
   queries: { teamsOf, newest },

@@ -92,15 +92,13 @@ pub(crate) fn build(directory: &Path, steps: &[StepFiles], options: &Options) ->
 /// Shows what the SDK's tool has found in the source. It writes that as comments.
 fn report_mistakes(generated: &str, directory: &str) -> Result<()> {
     let directory = format!("{directory}/");
-    let comments = |kind: &str| -> Vec<&str> {
-        let lines = generated.lines().filter_map(|it| it.strip_prefix(kind));
-        let relative = lines.map(|it| it.strip_prefix(&directory).unwrap_or(it));
-        relative.collect()
-    };
-    for warning in comments("// warning: ") {
-        eprintln!("warning: {warning}");
-    }
-    match &comments("// error: ")[..] {
+    let lines = generated
+        .lines()
+        .filter_map(|it| it.strip_prefix("// error: "));
+    let errors: Vec<_> = lines
+        .map(|it| it.strip_prefix(&directory).unwrap_or(it))
+        .collect();
+    match &errors[..] {
         [] => Ok(()),
         errors => bail!("{}", errors.join("\n")),
     }

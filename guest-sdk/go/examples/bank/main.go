@@ -19,7 +19,7 @@ var accounts = hostd.NewTable[string, Account]("accounts")
 var errInsufficient = hostd.NewError("insufficient", "the balance is too low")
 
 func init() {
-	hostd.Register(hostd.Plugin{Name: "bank", Summary: "Accounts with balances, and transfers between them", Strict: true})
+	hostd.Register(hostd.Plugin{Name: "bank", Summary: "Accounts with balances, and transfers between them"})
 	hostd.Write("open", open)
 	hostd.Write("transfer", transfer)
 	hostd.Read("balance", balance)

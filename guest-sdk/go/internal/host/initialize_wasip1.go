@@ -83,7 +83,8 @@ func noteEarlyUse(isClock bool) {
 	}
 }
 
-// WarnOfEarlyUses writes a line of standard error for each place, which `hostctl plugin build` shows.
+// WarnOfEarlyUses writes a line of standard error for each place, which `hostctl plugin build` shows. It panics if the
+// author's code has drawn cryptographic bytes, because a key of these would be the same in every cluster.
 func WarnOfEarlyUses() {
 	var shown []string
 	for _, use := range earlyUses[:earlyUseCount] {
@@ -93,7 +94,12 @@ func WarnOfEarlyUses() {
 			text = " reads the clock while packages are initialized. The date is 1970 there, " +
 				"and a generator that it seeds repeats its numbers in each call; read it in a command\n"
 		}
-		if place := use.place(); place != "" && !slices.Contains(shown, place+text) {
+		place, isOwnKey := use.place()
+		if isOwnKey && !use.isClock {
+			panic(place + " gets random bytes from crypto/rand while packages are initialized. They are the same in every " +
+				"cluster there; make keys and ids in a command, or use a secret setting")
+		}
+		if place != "" && !slices.Contains(shown, place+text) {
 			shown = append(shown, place+text)
 			write(stderr, "warning: "+place+text)
 		}
@@ -101,15 +107,16 @@ func WarnOfEarlyUses() {
 }
 
 // place is the author's line, or else that of a dependency whose generator this SDK does not seed.
-func (use *earlyUse) place() (place string) {
-	frames := runtime.CallersFrames(use.callers[:])
+func (use *earlyUse) place() (place string, isOwnKey bool) {
+	frames, isCrypto := runtime.CallersFrames(use.callers[:]), false
 	for isMore := true; isMore; {
 		var frame runtime.Frame
 		frame, isMore = frames.Next()
 		line := ":" + strconv.Itoa(frame.Line)
 		if file, isOwn := strings.CutPrefix(frame.File, module+"/"); isOwn {
-			return file + line
+			return file + line, isCrypto
 		}
+		isCrypto = isCrypto || strings.HasPrefix(frame.File, "crypto/")
 		// The first part of a dependency's path is a domain.
 		domain, _, _ := strings.Cut(frame.File, "/")
 		isHandled := func(prefix string) bool { return strings.HasPrefix(frame.File, prefix) }
@@ -117,7 +124,7 @@ func (use *earlyUse) place() (place string) {
 			place = frame.File + line
 		}
 	}
-	return place
+	return place, false
 }
 
 // handledModules are this SDK, and those of ids_wasip1.go.

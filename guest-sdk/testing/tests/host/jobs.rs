@@ -45,15 +45,15 @@ fn jobs_run_step_by_step_between_commands_and_over_a_restart() {
 }
 
 #[test]
-fn a_second_start_replaces_the_state_and_a_cancelled_job_leaves_no_timer() {
+fn a_second_start_fails_and_a_cancelled_job_leaves_no_timer() {
     let mut host = poll();
     host.call("start", &["a", "4"]).unwrap();
-    host.call("start", &["a", "9"]).unwrap();
+    host.call("start", &["a", "9"]).unwrap_err();
     assert_eq!(host.advance(STEP), 1);
     let was_there = host.call("cancel", &["a"]).unwrap();
     assert_ne!(host.call("cancel", &["a"]).unwrap(), was_there);
     assert_eq!(host.next_timer(), None);
-    assert_eq!(status(&mut host, "a"), "Idle 9");
+    assert_eq!(status(&mut host, "a"), "Idle 4");
 }
 
 #[test]

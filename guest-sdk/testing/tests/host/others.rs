@@ -162,14 +162,8 @@ fn a_plugin_imports_only_what_it_uses() {
 }
 
 #[test]
-fn an_ignored_query_parameter_is_reported() {
-    let (mut host, file) = (
-        Host::new(&fixture("web")),
-        tempfile::NamedTempFile::new().unwrap(),
-    );
-    let subscriber = tracing_subscriber::fmt().with_writer(file.reopen().unwrap());
-    let get = || host.http("GET", "/count?mx=1", &[], "");
-    tracing::subscriber::with_default(subscriber.finish(), get).unwrap();
-    let log = std::fs::read_to_string(file).unwrap();
-    assert!(log.contains("ignored the query parameter \"mx\""), "{log}");
+fn an_unknown_query_parameter_is_refused() {
+    let answer = Host::new(&fixture("web")).http("GET", "/count?mx=1", &[], "");
+    let refusal = answer.unwrap_err().message;
+    assert!(refusal.contains("mx"), "{refusal}");
 }

@@ -157,7 +157,8 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
     ...(plugin.keepsMemory && { always_encodes_replies: true }),
     ...(invariants.length > 0 && { invariants }),
     ...(ownership.length > 0 && { ownership }),
-    ...(plugin.strict && { strict: true }),
+    strict: true,
+    ...(plugin.notPasswords && { not_passwords: plugin.notPasswords }),
     limits: plugin.limits,
     // These come last, so that their types take no names from the plugin's own.
     ...(stepFunctions.length > 0 && {

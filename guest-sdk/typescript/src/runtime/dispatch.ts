@@ -22,7 +22,7 @@ import { FUNCTION_CALL, runStepFunction } from "../steps";
 import { opened } from "../table/layout";
 import { Rows } from "../table/rows";
 import { t } from "../types";
-import { ERROR, TRACE, WARN, log } from "./console";
+import { ERROR, TRACE, log } from "./console";
 import { invariantsOf, runInvariant } from "./invariants";
 import { ownershipOf, runOwnershipCheck } from "./ownership";
 import { explain, runningPlaces } from "./stack";
@@ -56,7 +56,7 @@ function addCommand(name: string, writes: boolean, ...steps: CommandSteps): void
 /** Makes the plugin the one that the glue runs. */
 export function install(options: PluginOptions): Installed[] {
   plugin = options;
-  for (const table of options.tables ?? []) table.rows = new Rows(table.layout, options.strict);
+  for (const table of options.tables ?? []) table.rows = new Rows(table.layout);
   for (const table of options.tables?.slice(0, LOOKED_UP_MAX) ?? []) opened.push(table, table.rows);
   const { topics = [], jobs = [], handlers = [], settings = [] } = options;
   for (const kind of [...topics, ...jobs, ...handlers, ...settings]) kind.isListed = true;
@@ -96,12 +96,10 @@ function examining<A extends unknown[]>(run: (...given: A) => unknown): (...give
     const reply = settle(run(...given));
     if (attempts.unexamined === 0) return reply;
     attempts.unexamined = 0;
-    const mistake =
+    throw new Error(
       "the command has succeeded without calling `matches` of its password attempt, so it accepts any password; call it in any " +
-      "case, with `undefined` if there is no account";
-    if (plugin.strict) throw new Error(mistake);
-    log(WARN, mistake);
-    return reply;
+        "case, with `undefined` if there is no account",
+    );
   };
 }
 

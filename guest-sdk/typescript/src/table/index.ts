@@ -72,8 +72,8 @@ export interface TableOptions<K, I, U, Field extends string = never, Summed exte
   references?: readonly Reference<Field>[];
   /** Whether clients may watch and read the rows without being admins. */
   watchable?: boolean;
-  /** Makes every undeclared property of a written row an exception, as `strict` of the plugin does for all tables. */
-  strict?: boolean;
+  /** Has no effect, because an undeclared property of a written row is always an exception. */
+  strict?: true;
 }
 
 /** Declares a table whose rows are stored under this name. List it in the plugin's `tables`. */

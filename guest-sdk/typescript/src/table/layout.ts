@@ -43,7 +43,6 @@ interface Options {
   unique?: Indexes;
   totals?: object;
   references?: readonly Reference[];
-  strict?: boolean;
 }
 
 export class Layout {
@@ -54,7 +53,6 @@ export class Layout {
   readonly indexes: { name: string; unique: boolean; parts: Part[]; refinements: object | undefined }[];
   readonly totals: Map<string, Totals>;
   readonly references: ReturnType<typeof checkReferences>;
-  readonly isStrict: boolean;
   /** Changes with each write after {@link watch}. */
   writes = 0;
   /** Wraps the table's writes, so that a loop or an `update` notices them. Until then they are faster. It removes itself. */
@@ -70,7 +68,6 @@ export class Layout {
     if (row.kind !== "record") throw new TypeError(`the rows of the table '${name}' must be records`);
     this.id = hash(utf8(name)) | 0;
     this.row = row;
-    this.isStrict = options.strict ?? false;
     this.key = this.parts(options.key, 0);
     for (const { name: field, shape, secret, isOptional } of this.key) {
       if (secret || isOptional || shape.kind === "float") {

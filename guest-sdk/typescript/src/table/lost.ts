@@ -6,9 +6,6 @@ import type { RecordShape, Shape } from "../shape";
 
 const { hasOnly } = native;
 
-/** How many undeclared names a record type remembers as harmless. Names can come from clients, so there is a limit. */
-const HARMLESS_MAX = 64;
-
 type Properties = Record<string, unknown>;
 
 /** The types directly inside a type. */
@@ -58,23 +55,18 @@ function isMisspelt(one: string, other: string): boolean {
 /** `before` is the row as the function of `update` got it. */
 export type Check = (value: unknown, before?: object) => void;
 
-/**
- * Makes the checks of a table's rows, or a query's arguments, for undeclared properties. Plugins rely on those being left out, as in
- * `insert({ ...args, id })`. So unless the table is strict, only the misspelt name of a field that is not set is an error.
- */
+/** Makes the checks of a table's rows, or a query's arguments, for undeclared properties. */
 export class PropertyChecks {
   private readonly containers = new Map<Shape, Check>();
 
   constructor(
     /** Such as `the table 'orders'`. */
     private readonly owner: string,
-    private readonly isStrict: boolean,
   ) {}
 
   /** Nothing if no value of the type can fail the check. Values of another type are left to the codec. */
   of(shape: Shape): Check | undefined {
-    const canFail = ({ fields }: RecordShape) => this.isStrict || fields.some(({ shape }) => shape.kind === "option");
-    if (!recordsIn([shape]).some(canFail)) return undefined;
+    if (recordsIn([shape]).length === 0) return undefined;
     if (shape.kind === "record") return this.ofRecord(shape);
     let check = this.containers.get(shape);
     if (check) return check;
@@ -97,32 +89,20 @@ export class PropertyChecks {
   }
 
   private ofNames(fields: string[]): Check {
-    const spellings = fields.map(normalized);
     const accepted: Record<string, true> = Object.create(null);
     for (const field of fields) accepted[field] = true;
-    let harmless = 0;
     const examine = (record: Properties, before: Properties | undefined) => {
-      for (const property of Object.keys(record)) {
-        if (accepted[property]) continue;
-        const spelling = normalized(property);
-        const similar = fields.filter((_, index) => isMisspelt(spellings[index]!, spelling));
-        if (this.isStrict || similar.length > 0) this.undeclared(property, similar, record, before);
-        else if (harmless++ < HARMLESS_MAX) accepted[property] = true;
-      }
+      const property = Object.keys(record).find((name) => !accepted[name] && record[name] !== undefined);
+      if (property === undefined) return;
+      const isUnset = (field: string) =>
+        before ? record[field] === before[field] && record[field] !== record[property] : !(field in record);
+      const meant = fields.find((field) => isMisspelt(normalized(field), normalized(property)) && isUnset(field));
+      const advice = meant === undefined ? "declare it" : `name it \`${meant}\``;
+      throw new TypeError(`${this.owner} would lose the property \`${property}\`; ${advice}, or leave it out`);
     };
     return (record, before) => {
       if (!hasOnly(record, accepted) && typeof record === "object") examine(record as Properties, before as Properties);
     };
-  }
-
-  private undeclared(property: string, similar: string[], record: Properties, before: Properties | undefined): void {
-    if (record[property] === undefined) return;
-    const meant = similar.find((field) =>
-      before ? record[field] === before[field] && record[field] !== record[property] : !(field in record),
-    );
-    if (meant === undefined && !this.isStrict) return;
-    const advice = meant === undefined ? "declare it" : `name it \`${meant}\``;
-    throw new TypeError(`${this.owner} would lose the property \`${property}\`; ${advice}, or leave it out`);
   }
 }
 

@@ -11,7 +11,7 @@ import { CURSOR, isCursor } from "./cursor";
 import type { Layout, Part } from "./layout";
 import { relations } from "./relations";
 
-const { addCondition, copy, copyQuery, countRows, isReading, nextPosition, pageRows, queryRows } = native;
+const { addCondition, copy, copyQuery, countRows, nextPosition, pageRows, queryRows } = native;
 
 /** Limits of a field's values. Give at most one of `gt` and `gte`, and one of `lt` and `lte`; `undefined` is no limit. */
 export interface Bounds<T> {
@@ -44,7 +44,7 @@ type Sum<T> = T extends Decimal ? T : T extends undefined ? never : bigint;
 export interface Query<Row, F = [], Item = never> extends Iterable<Row> {
   /** Only rows whose next field has this value, or is a list with this item. */
   eq(value: Next<F>): Query<Row, Rest<F>, Item>;
-  /** Only rows whose next field is within these bounds. In a strict plugin, an absent value is within none. */
+  /** Only rows whose next field is within these bounds. An absent value is within none. */
   range(bounds: Bounds<Next<F>>): Query<Row, [], Item>;
   /** Only rows whose next field is text or bytes that begin with this. */
   startingWith(prefix: Prefix<Next<F>>): Query<Row, [], Item>;
@@ -226,9 +226,7 @@ export class Walk {
     let position = "";
     // A caller without a limit often stops early, so its batches begin small.
     for (let batch = left === Infinity ? FIRST_BATCH : LARGEST_BATCH; left > 0; batch *= 2) {
-      let count = Math.min(batch, LARGEST_BATCH, left);
-      // Only a full batch has a position, and a plugin that is not strict needs one to meet the rows that the loop's body adds.
-      if (!isReading() && (count = countRows(this, position, count)) === 0) return;
+      const count = Math.min(batch, LARGEST_BATCH, left);
       const rows = queryRows(this, position, count);
       position = nextPosition();
       let at = 0;

@@ -81,10 +81,7 @@ export class Rows extends ReadRows {
   /** Throws for a property of a new row that would be lost. */
   readonly checkNew: Check | undefined;
 
-  constructor(
-    readonly layout: Layout,
-    isStrict = false,
-  ) {
+  constructor(readonly layout: Layout) {
     // hostd adds the defaults of selected fields, and the others must stay absent.
     const optional = layout.row.fields.map((field) => ({
       ...field,
@@ -98,7 +95,7 @@ export class Rows extends ReadRows {
     // A name that the author has written as a literal is the same string as the property's.
     this.index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]) as Rows["index"];
     listed.add(layout.name);
-    const checks = new PropertyChecks(`the table '${layout.name}'`, isStrict || layout.isStrict);
+    const checks = new PropertyChecks(`the table '${layout.name}'`);
     const checkNew = (this.checkNew = checks.of(layout.row));
     const checked = (write: Rows["put"]) => (checkNew ? (row: object) => (checkNew(row), write(row)) : write);
     this.insert = checked(native.insertRow.bind(whole));

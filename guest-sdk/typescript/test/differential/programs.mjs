@@ -20,7 +20,7 @@ const PIECES = ["a", "ab", "0", "12 ", "a,b", " ", "é", "aÿ", "€", "a€", "
 const NUMBERS = "0 -0 0.5 -0.5 1.5 2.5 -1 0.1 1.005 1e21 1e-7 5e-324 1.7976931348623157e308 NaN Infinity -Infinity".split(" ");
 const KEYS = ["0", "-0", "01", "1.0", "-1", "1e3", "2147483647", "2147483648", "4294967294", "4294967295", "4294967296", "length", ""];
 const TYPED = "Int8 Uint8Clamped Int16 Uint16 Int32 Uint32 Float32 Float64".split(" ");
-const ROW = "{ id: 1, text: $s, bytes: $y, big: BigInt.asIntN(64, $b), real: $n, list: $l, note: $?s }";
+const ROW = "{ id: 1, text: $s, bytes: $y, big: BigInt.asIntN(64, $b), real: [$n].find((it) => it === it) ?? 0, list: $l, note: $?s }";
 
 /**
  * The kinds are string, number, bigint, array, list of integers, object, map, set (e), bytes (y), typed array, and any value (x).

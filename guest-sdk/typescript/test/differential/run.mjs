@@ -2,7 +2,7 @@
 // TIMES=20 generates more cases. BLESS=1 writes verified.json, which is needed after a change of the cases.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { SourceMap } from "node:module";
@@ -34,7 +34,7 @@ const ATTEMPTS = {
   process: /src\/plugin.ts:\d+: ReferenceError: a plugin has no process: /,
   test: /undefined undefined/,
   moved: /5:00:00.{1,12}PM GMT-7/,
-  validator: /trapped .*no time zone "PST"/,
+  validator: /no time zone "PST"/,
 };
 
 /** So many cases fit the fuel of a read. */
@@ -74,7 +74,8 @@ const calls = [
 ];
 mkdirSync("tests/scripts", { recursive: true });
 writeFileSync(SCRIPT, calls.map((call) => `> ${call}\n---\n`).join("\n"));
-execFileSync(hostctl, ["plugin", "test", "--bless"], { stdio: "pipe", encoding: "utf8", maxBuffer: Infinity });
+const tested = spawnSync(hostctl, ["plugin", "test", "--bless"], { encoding: "utf8", maxBuffer: Infinity });
+assert.equal(tested.status, 0, tested.stderr);
 const replies = Object.fromEntries(
   readFileSync(SCRIPT, "utf8")
     .split(/^> /m)
@@ -176,5 +177,9 @@ test("a date from a timestamp is as in Node.js, also if the plugin does not ment
 });
 
 test("what is missing fails by name", () => {
-  for (const [name, expected] of Object.entries(ATTEMPTS)) assert.match(replies[`attempt ${name}`], expected);
+  for (const [name, expected] of Object.entries(ATTEMPTS)) {
+    const reply = replies[`attempt ${name}`];
+    // Only the log has an uncaught error.
+    assert.match(reply.includes("trapped") ? tested.stderr : reply, expected);
+  }
 });

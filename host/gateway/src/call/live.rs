@@ -52,10 +52,7 @@ impl From<Call> for Query {
 impl<S: Service> Client<'_, S> {
     /// Who reads its errors.
     pub(crate) fn audience(&self) -> Audience {
-        let audience = self.shared.sites.audience(self.site.is_some());
-        audience.on_site(self.site, |it| {
-            crate::service::is_strict(&self.shared.service, it)
-        })
+        self.shared.sites.audience(self.site.is_some())
     }
 
     /// A query with the arguments in `named`, which gets typed replies.

@@ -50,10 +50,7 @@ impl<S> TryFrom<RequestContext<S>> for HttpClient<S> {
 impl<S: Service> HttpClient<S> {
     /// Who reads its errors.
     pub(super) fn audience(&self) -> Audience {
-        let audience = self.shared.sites.audience(self.site.is_some());
-        audience.on_site(self.site.as_deref(), |it| {
-            crate::service::is_strict(&self.shared.service, it)
-        })
+        self.shared.sites.audience(self.site.is_some())
     }
 
     /// Reads the whole body.

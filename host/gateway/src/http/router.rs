@@ -121,10 +121,7 @@ impl<S: Service> Router<S> {
             let source = EventSource::of(&request);
             let is_of_plugin = request.uri().path().starts_with(APP);
             let is_head = request.method() == Method::HEAD;
-            let plugin = visit.as_ref().map(|it| &*it.plugin);
-            let audience = (self.shared.sites.audience(is_site)).on_site(plugin, |it| {
-                crate::service::is_strict(&self.shared.service, it)
-            });
+            let audience = self.shared.sites.audience(is_site);
             let hsts = site::hsts(&connection.peer, &request);
 
             let trace = Arc::new(Trace::of(request.headers()));

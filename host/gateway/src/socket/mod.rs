@@ -46,9 +46,6 @@ pub(crate) async fn serve<S: Service>(
     let (from, mut stop) = (login.from, shared.stop.clone());
     permit.mark_idle();
     let audience = shared.sites.audience(login.site.is_some());
-    let audience = audience.on_site(login.site.as_deref(), |it| {
-        crate::service::is_strict(&shared.service, it)
-    });
     let mut wire = Wire::new(stream, begun, &shared.limits, permit, audience);
     let hello = tokio::select! {
         biased;

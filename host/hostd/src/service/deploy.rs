@@ -52,6 +52,13 @@ impl Service {
         }
     }
 
+    pub(crate) async fn changes(&self) -> Result<Response, CallError> {
+        let history = self.current_view().await?.deploys().history();
+        Ok(Response::Changes(history.map_err(|it| {
+            unreadable(it, "the history cannot be read")
+        })?))
+    }
+
     pub(crate) async fn roll_back(
         &self,
         principal: &str,

@@ -2,7 +2,7 @@
 
 use hostd_protocol::dry_run::DryRunReport;
 use hostd_protocol::migration::{MigrationChange, MigrationRequest, UpgradeOptions};
-use hostd_protocol::{CallError, Command, Reply, Response};
+use hostd_protocol::{CallError, Command, Rejection, RejectionCode, Reply, Response};
 use tokio::time::Instant;
 
 use super::{Service, unreadable};
@@ -36,6 +36,23 @@ impl Service {
             } => {
                 let options = options.skipping_invariants(skip_invariants);
                 Response::DryRunReport(self.dry_run(component, last, options).await?.into())
+            }
+            MigrationRequest::RollbackTrial {
+                digest,
+                mut options,
+                skip_invariants,
+            } => {
+                (options.reverts, options.skip_invariants) = (true, skip_invariants);
+                let component = self.current_view().await?.component(&digest);
+                let component =
+                    component.map_err(|it| unreadable(it, "the version cannot be read"))?;
+                let component = component.ok_or_else(|| {
+                    Rejection::new(
+                        RejectionCode::NotFound,
+                        "the cluster no longer keeps this version",
+                    )
+                })?;
+                Response::DryRunReport(self.dry_run(component.to_vec(), 0, options).await?.into())
             }
             MigrationRequest::Steps { plugin } => {
                 let steps = self.current_view().await?.plugins().steps(&plugin);

@@ -344,6 +344,7 @@ impl Service {
                 let deadline = Instant::now() + timeout_of(timeout_ms);
                 self.roll_back(principal, *request, deadline).await
             }
+            Request::Changes => self.changes().await,
             Request::Site(change) => self.change_sites(principal, change).await,
             Request::Cluster => {
                 let identity = self.replica.cluster().unwrap_or_default();

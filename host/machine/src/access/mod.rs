@@ -3,6 +3,7 @@
 //! It must not know: frontends, and how a client has proved who it is.
 
 pub(crate) mod callees;
+pub(crate) mod guards;
 pub(crate) mod imports;
 pub mod policy;
 pub(crate) mod restored;

@@ -1,4 +1,9 @@
-//! What the last deploys of an application have replaced, and the steps of a rollback that wait for a migration.
+//! The history of changes: what the last deploys, upgrades and rollbacks have replaced, and the
+//! steps of a rollback that wait for a migration.
+//!
+//! Changes are numbered across the cluster, and stored in one list for each application. A plugin
+//! that no application declares has a list of its own. So a busy application pushes out no changes
+//! of another.
 //!
 //! The encodings and the numbers here are fixed by the cluster version.
 
@@ -6,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::outbox::{Endpoint, EndpointOptions};
+use hostd_protocol::rollback::ChangeKind;
 use hostd_protocol::site::Digest;
 use hostd_protocol::{Policy, TimeNs};
-use hostd_store::{Key, Layers, Revision, Table, encode};
+use hostd_store::{Key, Layers, Revision, Table, decode_with, encode, encode_with};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -20,10 +26,24 @@ use crate::plugins::catalogue::Catalogue;
 use crate::sites;
 use crate::state::State;
 
-/// Finished deploys of one application that can be taken back.
+/// The length of a list before cluster version 17, and from then on.
 pub(super) const DEPLOYS_MAX: usize = 5;
+pub(super) const CHANGES_MAX: usize = 12;
 
-/// The way back of one application.
+/// The name of the list for a plugin that no application declares. No application has a space.
+pub(super) fn own_list(plugin: &str) -> String {
+    format!("plugin {plugin}")
+}
+
+/// Gives out the number of a change.
+pub(super) fn next_number(layers: &mut Layers, revision: Revision) -> Result<u64, Fault> {
+    let key = Table::System.key(&[b"last change"]);
+    let number = layers.value::<u64>(&key)?.unwrap_or_default() + 1;
+    layers.set_value(key, &number, revision);
+    Ok(number)
+}
+
+/// One list of changes.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct History {
     /// The newest is last.
@@ -33,9 +53,14 @@ pub(super) struct History {
     pub(super) waiting: Option<Waiting>,
 }
 
-/// A deploy, together with the unfinished ones directly before it.
-#[derive(Serialize, Deserialize)]
+/// A change, together with the unfinished ones of its kind directly before it.
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct PastDeploy {
+    /// It is 0 before cluster version 17. The numbers and kinds follow the list in its row.
+    #[serde(skip)]
+    pub(super) number: u64,
+    #[serde(skip)]
+    pub(super) kind: ChangeKind,
     /// The last of these runs, with its principal and its time.
     pub(super) run: u64,
     pub(super) principal: String,
@@ -81,18 +106,51 @@ impl History {
     }
 
     pub(super) fn of(layers: &Layers, application: &str) -> Result<Self, Fault> {
-        Ok(layers.value(&Self::key(application))?.unwrap_or_default())
+        let Some(row) = layers.get(&Self::key(application))? else {
+            return Ok(Self::default());
+        };
+        let (mut history, labels): (Self, Option<Vec<_>>) = decode_with(&row.value)?;
+        for (deploy, label) in history.deploys.iter_mut().zip(labels.unwrap_or_default()) {
+            (deploy.number, deploy.kind) = label;
+        }
+        Ok(history)
     }
 
     pub(super) fn save(&self, layers: &mut Layers, application: &str, revision: Revision) {
-        layers.set_value(Self::key(application), self, revision);
+        let labels: Vec<_> = self.deploys.iter().map(|it| (it.number, it.kind)).collect();
+        let row = encode_with(self, self.is_numbered().then_some(&labels));
+        layers.set(Self::key(application), Some(row.into()), revision);
+    }
+
+    pub(super) fn forget(layers: &mut Layers, list: &str, revision: Revision) -> Result<(), Fault> {
+        if layers.revision(&Self::key(list))?.is_some() {
+            layers.set(Self::key(list), None, revision);
+        }
+        Ok(())
+    }
+
+    /// Whether it is of cluster version 17. Its oldest change is then only a target.
+    pub(super) fn is_numbered(&self) -> bool {
+        self.deploys.iter().any(|it| it.number > 0)
+    }
+
+    /// Drops the oldest changes.
+    pub(super) fn trim(&mut self) {
+        let max = if self.is_numbered() {
+            CHANGES_MAX
+        } else {
+            DEPLOYS_MAX
+        };
+        self.deploys.drain(..self.deploys.len().saturating_sub(max));
     }
 
     /// The digests of the sites to which rollbacks can return. They cannot go past a version that is no longer kept.
     pub(super) fn sites(&self, catalogue: &Catalogue) -> BTreeSet<Digest> {
         let (mut sites, mut lost) = (BTreeSet::new(), BTreeSet::new());
+        // What a rollback has taken back is deleted, because it may have been deployed by mistake.
+        let deploys = self.deploys.iter().filter(|it| !it.kind.is_rollback());
         // Within a deploy, plugins sort before sites.
-        for value in self.deploys.iter().rev().flat_map(|it| &it.values) {
+        for value in deploys.rev().flat_map(|it| &it.values) {
             match value {
                 (Item::Plugin(name), Some(Value::Digest(digest)))
                     if !catalogue.record(name).is_some_and(|it| it.keeps(digest)) =>

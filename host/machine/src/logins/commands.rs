@@ -1,11 +1,14 @@
 //! Ends the logins of a user for an admin, and removes expired ones.
 
+use hostd_protocol::cluster_version::VERSION_ACCOUNT_CHANGES;
 use hostd_protocol::logins::UserLogins;
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, Revision};
 use hostd_store::Writes;
 
+use super::Logins;
 use crate::Fault;
 use crate::machine::Machine;
+use crate::plugins::catalogue::Installed;
 use crate::time::Moment;
 
 impl Machine {
@@ -27,6 +30,56 @@ impl Machine {
         )?;
         self.state.write(writes, moment.revision)?;
         Ok(Ok(Reply::Integer(count.into())))
+    }
+
+    /// The users whose accounts an admin's writes delete, or may give to somebody else: the hash or a
+    /// unique field changes. A login names its user by the primary key or by such a field.
+    pub(crate) fn changed_accounts(
+        &self,
+        plugins: &[&Installed],
+        writes: &Writes,
+    ) -> Result<Vec<(Logins, String)>, Fault> {
+        let mut users = Vec::new();
+        for installed in plugins
+            .iter()
+            .filter(|_| self.cluster_version() >= VERSION_ACCOUNT_CHANGES)
+        {
+            let Some(logins) = installed.record.logins else {
+                continue;
+            };
+            let schema = installed.plugin.schema();
+            for (key, new) in writes {
+                if let Some((table, _)) =
+                    installed.own_key(key).and_then(|it| schema.table_of(it.1))
+                    && schema.has_hash(table)
+                    && let Some(old) = self.state.layers.get(key)?
+                {
+                    let identity =
+                        |row| (schema.hash_in(table, row), schema.user_names(table, row));
+                    let old = identity(&old.value);
+                    if new.as_deref().map(identity).as_ref() != Some(&old) {
+                        users.extend(old.1.into_iter().map(|user| (logins, user)));
+                    }
+                }
+            }
+        }
+        Ok(users)
+    }
+
+    /// Ends all logins of these users.
+    pub(crate) fn log_out(
+        &mut self,
+        moment: &Moment<'_>,
+        users: &[(Logins, String)],
+    ) -> Result<(), Fault> {
+        let mut writes = Writes::new();
+        for (logins, user) in users {
+            logins.end_all(&self.state.layers, &mut writes, (user, None), moment.now)?;
+        }
+        if writes.is_empty() {
+            return Ok(());
+        }
+        self.state.write(writes, moment.revision)
     }
 
     /// Removes some expired logins of each plugin.

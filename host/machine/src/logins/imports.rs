@@ -126,7 +126,7 @@ pub(crate) fn check_logged_out(
         }
     }
     Ok(changed.map_or(Ok(()), |table| {
-        scope.mistake(&format!(
+        scope.danger(&format!(
             "the command has changed or removed a password in `{table}`, but the user's logins still work; end them with \
              `logOutAll` (Rust: `log_out_all`, Go: `LogOutAll`)"
         ))

@@ -7,7 +7,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_CLIENT_RULES, VERSION_DATES, VERSION_FIRST_ATTEMPTS, VERSION_SKIPPED_SESSIONS,
+    VERSION_CHANGES, VERSION_CLIENT_RULES, VERSION_DATES, VERSION_FIRST_ATTEMPTS,
+    VERSION_SKIPPED_SESSIONS,
 };
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::operation::{
@@ -141,8 +142,12 @@ impl Machine {
                 }
                 let begins = transaction::calls(command);
                 let following = commands.as_slice();
+                let by_hand = self.watch_versions(command);
                 let outcome =
                     self.apply_command(&moment, command, following, &mut applied.events)?;
+                if let Some(change) = by_hand {
+                    self.record_by_hand(&moment, command, &change)?;
+                }
                 match begins {
                     0 => {}
                     calls if outcome == Ok(Reply::Ok) => calls_to_run = calls,
@@ -405,6 +410,9 @@ impl Machine {
             let gained = self.cluster_version() + 1..=engine.rules;
             if gained.contains(&VERSION_FIRST_ATTEMPTS) {
                 self.begin_logging_attempts(moment)?;
+            }
+            if gained.contains(&VERSION_CHANGES) {
+                self.number_deploys(moment)?;
             }
             if gained.contains(&VERSION_CLIENT_RULES) {
                 let mut policy = Policy::clone(&self.state.policy);

@@ -6,7 +6,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SCHEMA, VERSION_STRICT};
+use hostd_protocol::cluster_version::{
+    VERSION_GUARDS, VERSION_REQUEST_SCOPE, VERSION_SCHEMA, VERSION_STRICT,
+};
 use hostd_protocol::timers::job_of;
 use hostd_protocol::{Access, Claims, Limits, Once, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
@@ -18,6 +20,7 @@ use super::record::Recorder;
 use super::{Called, Machine};
 use crate::Fault;
 use crate::access::callees::Callees;
+use crate::access::guards;
 use crate::access::policy;
 use crate::data::keyspace::databases::{Database, Selection};
 use crate::logins::{login_has_ended, reply_is_not_kept};
@@ -78,6 +81,8 @@ pub(crate) struct Origin<'a> {
     pub(crate) principal: &'a str,
     /// Of an end user's call.
     pub(crate) claims: Option<&'a Claims>,
+    /// See [`Task::is_for_outsider`].
+    is_for_outsider: bool,
 }
 
 impl<'a> Origin<'a> {
@@ -95,6 +100,7 @@ impl<'a> Origin<'a> {
             database,
             principal: "",
             claims: None,
+            is_for_outsider: false,
         }
     }
 }
@@ -170,7 +176,7 @@ impl Machine {
     }
 
     /// What a retry gets, if the reply may have a new secret. Visitors share their request ids, so anybody who guesses one could
-    /// fetch its reply. Sessions are numbered, but the clients of a plugin that is not strict rely on their retries.
+    /// fetch its reply. Before cluster version 17, the sessions of a plugin that is not strict kept it.
     fn in_place_of_reply(
         &self,
         (principal, once): (&str, &Once),
@@ -181,6 +187,7 @@ impl Machine {
         const RANDOM_KEY_BYTES: usize = 32;
         let can_be_guessed = || match once {
             Once::Key(key) | Once::KeyAttempt(key) => key.len() < RANDOM_KEY_BYTES,
+            _ if self.cluster_version() >= VERSION_GUARDS => true,
             _ => (self.state.catalogue.locate(plugin, command))
                 .is_ok_and(|(target, _)| target.spec.schema().is_strict()),
         };
@@ -283,6 +290,8 @@ impl Machine {
             database,
             principal: call.principal,
             claims: call.claims,
+            is_for_outsider: cluster_version >= VERSION_GUARDS
+                && policy::is_outsider(&self.state.policy, call.principal),
         };
         let (mut declined, mut has_drawn_secret) = (None, false);
         let outcome = self.run(
@@ -296,10 +305,25 @@ impl Machine {
                 let cluster_version = task.cluster_version;
                 let mut finished = instance.call(task, name, &call.arguments, &target.key_patterns);
                 if spec.declared().route.is_some() {
+                    guards::check_reply(
+                        (&target.installed.plugin, name),
+                        &mut finished,
+                        cluster_version,
+                    );
                     declined = settle_answer(spec, &mut finished, cluster_version);
                     settle_error(spec, instance, &mut finished, cluster_version);
                 }
                 passwords::refuse_unverified_login(&catalogue, &words, &mut finished);
+                if !words.is_empty()
+                    && cluster_version >= VERSION_GUARDS
+                    && let Err(fault) = passwords::refuse_unverified_change(
+                        &target.installed,
+                        &words,
+                        &mut finished,
+                    )
+                {
+                    finished.outcome = Err(fault);
+                }
                 if !words.is_empty()
                     && let Err(fault) = passwords::replace_hashes(
                         &target.installed,
@@ -438,6 +462,7 @@ impl Runner<'_> {
             databases: Selection::new(code.databases, origin.database, cx.unused_number()),
             caller: code.plugin.caller(origin.principal),
             claims: code.plugin.claims(origin.claims),
+            is_for_outsider: origin.is_for_outsider,
             logins: installed.record.logins,
             plugin_name: Arc::clone(&installed.name),
             source: source(cx, &installed.name, &origin),
@@ -456,7 +481,7 @@ impl Runner<'_> {
             messages: if cx.is_replay {
                 Messages::Dropped
             } else {
-                Messages::Logged
+                Messages::Collected
             },
             published: Published::default(),
             nesting: code.callees.map(|it| self.begin_nesting(it) as _),
@@ -680,6 +705,11 @@ fn admitted<'a>(
     )?;
     target.check_arguments(&call.arguments, version)?;
     state.authorize(call.principal, &target.spec, &call.arguments)?;
+    guards::check_caller(
+        (&installed.plugin, &description.name),
+        (&state.policy, call.principal),
+        version,
+    )?;
     if description.access == Access::Write && state.writes_wait(installed.id) {
         return Err(installed.migrating());
     }

@@ -43,8 +43,8 @@ impl Replay {
         let Some(old) = old.filter(|it| !next.reads_rows_of(&it.plugin)) else {
             return Ok(Ok(false));
         };
-        let chain =
-            (!next.has_steps_of(&old.plugin)).then(|| chains::chain_between(&old.plugin, next));
+        let chain = (!next.has_steps_of(&old.plugin))
+            .then(|| chains::chain_between(&old.plugin, next, false));
         let chain = match chain {
             Some(None) => return Ok(Err("the version lacks a step that had run then".into())),
             Some(Some(chain)) if !chain.is_idle() => Some(Arc::new(chain)),

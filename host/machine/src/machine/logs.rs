@@ -106,12 +106,14 @@ pub(super) fn add_run(
     rejection: Option<&Rejection>,
 ) {
     let failure = rejection.filter(|rejection| cause.fails_with(rejection));
-    if let Some(logs) = logs
-        && (failure.is_some() || !messages.is_empty())
-    {
-        let schema = catalogue.get(plugin).map(|it| &**it.plugin.schema());
-        let name = cause.name(schema, Dates(dates.correction_at(moment.now)));
-        end_run(&mut messages, (plugin, &name, caller), failure);
+    if failure.is_none() && messages.is_empty() {
+        return;
+    }
+    let schema = catalogue.get(plugin).map(|it| &**it.plugin.schema());
+    let name = cause.name(schema, Dates(dates.correction_at(moment.now)));
+    end_run(&mut messages, (plugin, &name, caller), failure);
+    crate::plugins::logs::to_node_log(catalogue, &messages);
+    if let Some(logs) = logs {
         let at = (Place::Write(moment.revision), date_of(dates, moment.now));
         logs.add(catalogue, at, messages);
     }

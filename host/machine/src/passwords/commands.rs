@@ -127,10 +127,41 @@ pub(crate) fn refuse_unverified_login(
     {
         let message = "the command has made a login although the password is wrong; reject the call unless the attempt's \
                        `matches` is true";
-        finished.outcome = Ok(Err(Rejection::new(RejectionCode::Trapped, message)));
-        finished.writes.clear();
-        finished.events.clear();
+        finished.trap(message);
     }
+}
+
+/// Fails a command that changes or removes a stored hash although its attempt is wrong. A strict
+/// plugin has compared the attempt, and may mean that. The oldest SDKs do not say whether it has.
+pub(crate) fn refuse_unverified_change(
+    installed: &Installed,
+    words: &[FoundPassword<'_>],
+    finished: &mut Finished,
+) -> Result<(), Fault> {
+    let schema = installed.plugin.schema();
+    let mut attempts = words
+        .iter()
+        .filter(|it| matches!(it.declared, Password::Attempt { .. }))
+        .peekable();
+    if schema.is_strict()
+        || attempts.peek().is_none()
+        || attempts.any(|it| it.text.starts_with(RIGHT))
+    {
+        return Ok(());
+    }
+    for (key, row) in &finished.writes {
+        if let Some((table, _)) = installed.own_key(key).and_then(|it| schema.table_of(it.1))
+            && let Some(old) = finished.layers.get(key)?
+            && let Some(hash) = schema.hash_in(table, &old.value)
+            && row.as_ref().and_then(|it| schema.hash_in(table, it)) != Some(hash)
+        {
+            finished.trap(
+                "the command has changed or removed a password although the attempt is wrong",
+            );
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Adds to a successful command's writes the hashes that replace imported ones. No index has a hash, so only rows change.

@@ -109,6 +109,8 @@ impl PasswordsReader<'_> {
                     .schema()
                     .hash_in(layout.table(), &row.value)
             {
+                // So the guesses at an old password do not delay its owner after a reset.
+                account.update(hash.as_bytes());
                 stored = Some((hash.to_owned(), primary_key));
             }
         }

@@ -2,18 +2,20 @@
 //!
 //! It must not know: how rows are converted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
+use hostd_protocol::cluster_version::VERSION_CHANGES;
 use hostd_protocol::migration::RanStep;
-use hostd_schema::steps::{Chain, Standing, Steps};
+use hostd_schema::steps::{Chain, EDITED, Standing, Steps};
 use hostd_schema::{Declarations, Finding, Once, Past, Report, Schema, Severity};
-use hostd_store::{Key, Layers, Table, Writes, encode};
+use hostd_store::{Key, Layers, Table, Writes, decode_with, encode_with};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
 use crate::plugins::catalogue::{Catalogue, Record};
-use crate::plugins::migrations::chains::{backward, forward};
+use crate::plugins::migrations::chains::{backward, forward, guarded};
 use crate::plugins::writers;
 use crate::sandbox::Plugin;
 use crate::time::Moment;
@@ -26,6 +28,30 @@ pub(crate) struct History {
     past: Past,
     /// When a version last took over that has other files for a step that has run, and when the newest of those steps ran.
     pub(crate) corrected: Option<[TimeNs; 2]>,
+    /// The tables and fields that a rollback has taken out, such as `orders` or `users.phone`. The
+    /// next version that has them gets their values. It follows the other fields in the row.
+    #[serde(skip)]
+    pub(crate) set_aside: BTreeSet<String>,
+}
+
+/// Whether a version may take steps back.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Way {
+    Forward,
+    /// A rollback before cluster version 17.
+    Back,
+    /// A rollback that counts the values that it would lose.
+    BackGuarded,
+}
+
+impl Way {
+    pub(crate) fn of(reverts: bool, cluster_version: u32) -> Self {
+        match cluster_version {
+            _ if !reverts => Self::Forward,
+            VERSION_CHANGES.. => Self::BackGuarded,
+            _ => Self::Back,
+        }
+    }
 }
 
 /// What a plugin's history means for a version that is to take over its data.
@@ -87,7 +113,39 @@ fn late_start(stored: &Schema, next: &Plugin) -> Option<Finding> {
 
 impl History {
     pub(crate) fn of(layers: &Layers, plugin: u32) -> Result<Self, Fault> {
-        Ok(layers.value(&key(plugin))?.unwrap_or_default())
+        let Some(row) = layers.get(&key(plugin))? else {
+            return Ok(Self::default());
+        };
+        let (history, set_aside): (Self, Option<_>) = decode_with(&row.value)?;
+        let set_aside = set_aside.unwrap_or_default();
+        Ok(Self {
+            set_aside,
+            ..history
+        })
+    }
+
+    fn save(&self, layers: &mut Layers, moment: &Moment<'_>, plugin: u32) {
+        let row = encode_with(self, Some(&self.set_aside).filter(|it| !it.is_empty()));
+        layers.set(key(plugin), Some(row.into()), moment.revision);
+    }
+
+    /// Notes that `next` is to take over from `running`, whose tables and fields are not set aside.
+    pub(crate) fn set_aside(
+        (layers, moment): (&mut Layers, &Moment<'_>),
+        plugin: u32,
+        [running, next]: [&Schema; 2],
+        is_rollback: bool,
+    ) -> Result<(), Fault> {
+        let mut history = Self::of(layers, plugin)?;
+        let before = history.set_aside.clone();
+        history.set_aside.retain(|it| !running.has_place(it));
+        if is_rollback {
+            history.set_aside.extend(next.removed_since(running));
+        }
+        if history.set_aside != before {
+            history.save(layers, moment, plugin);
+        }
+        Ok(())
     }
 
     fn standing(&self, version: &Plugin) -> Standing {
@@ -162,20 +220,22 @@ impl History {
             steps,
             past,
             corrected,
+            set_aside: before.set_aside.clone(),
         };
         if after != before {
-            layers.set(key(record.id), Some(encode(&after).into()), moment.revision);
+            after.save(layers, moment, record.id);
         }
         Ok(())
     }
 
-    /// Checks a version against the history of a plugin that has data. With `reverts`, it may take steps back.
+    /// Checks a version against the history of a plugin that has data.
     pub(crate) fn review(
         (layers, catalogue): (&Layers, &Catalogue),
         record: &Record,
         (next, migrates): (&Plugin, bool),
-        reverts: bool,
+        way: Way,
     ) -> Result<Review, Fault> {
+        let reverts = way != Way::Forward;
         let history = Self::of(layers, record.id)?;
         let running = catalogue.by_id(record.id).map(|it| &*it.plugin);
         let mut report = Report::default();
@@ -192,8 +252,23 @@ impl History {
         let findings = &mut report.findings;
         let chain = match history.standing(next) {
             Standing::Pending(_) if next.steps.all().is_empty() && !reverts => None,
+            Standing::Pending(first)
+                if let Some(running) = running
+                    && way == Way::BackGuarded
+                    && first == next.steps.all().len() =>
+            {
+                Some(guarded(running, next, 0))
+            }
             Standing::Pending(first) => {
                 let last = writers::last_schema(layers, catalogue, record)?;
+                if way == Way::BackGuarded
+                    && running.is_none()
+                    && next.schema().lacks_fields_of(&last)
+                {
+                    let change = "lacks fields of the version that ran last, whose values only a plugin that runs can check";
+                    let advice = "start that version with `hostctl plugin rollback`, and then go further back";
+                    findings.push(finding(Severity::Misreads, "the version", change, advice));
+                }
                 if history.steps.is_empty() {
                     findings.extend(late_start(&last, next));
                 }
@@ -202,7 +277,7 @@ impl History {
             }
             Standing::Ahead(undone) => {
                 let running = running.filter(|_| reverts);
-                history.take_back(running, next, &undone, findings)
+                history.take_back(running, (next, way), &undone, findings)
             }
             Standing::Diverged {
                 step,
@@ -233,13 +308,8 @@ impl History {
     fn announce(&self, steps: &Steps, first: usize, reverts: bool, findings: &mut Vec<Finding>) {
         for name in steps.edited(&self.steps).filter(|_| !reverts) {
             let advice = "it does not run again, so put a change of the data into a new step; or take it back with \
-                          `hostctl rollback` first. If only `down` or the layout has changed, allow it";
-            findings.push(finding(
-                Severity::Breaks,
-                name,
-                "was edited after it ran in this cluster",
-                advice,
-            ));
+                          `hostctl rollback` first. If only `down` or the layout has changed, add --allow-edited-steps";
+            findings.push(finding(Severity::Breaks, name, EDITED, advice));
         }
         for step in &steps.all()[first..] {
             findings.push(if let Some(why) = steps.why_final(step) {
@@ -257,7 +327,7 @@ impl History {
     fn take_back(
         &self,
         running: Option<&Plugin>,
-        next: &Plugin,
+        (next, way): (&Plugin, Way),
         undone: &[String],
         findings: &mut Vec<Finding>,
     ) -> Option<Chain> {
@@ -286,7 +356,10 @@ impl History {
                 return refuse(&step.name, &format!("cannot be rolled back: {why}"), advice);
             }
         }
-        let chain = backward(running, next, undone.len());
+        let chain = match way {
+            Way::BackGuarded => guarded(running, next, undone.len()),
+            _ => backward(running, next, undone.len()),
+        };
         let (kept, ran) = self.steps.split_at(self.steps.len() - undone.len());
         let is_one_deploy = ran.iter().all(|it| it.index == ran[0].index)
             && kept.iter().all(|it| it.index != ran[0].index);

@@ -8,7 +8,7 @@ use hostd_protocol::{
 use hostd_schema::{Command, Plugins, Report, Schema};
 
 use super::catalogue::{Installed, Record};
-use super::history::History;
+use super::history::{History, Way};
 use super::migrations::{self, Phase};
 use super::writers::{self, Takeover};
 use crate::Fault;
@@ -178,12 +178,13 @@ impl<'a> PluginsReader<'a> {
         let has_history = |it: &&Record| {
             view.cluster_version() >= VERSION_STEPS && it.usage(&view.usage).keys > 0
         };
+        let way = Way::of(reverts, view.cluster_version());
         let review = record.filter(has_history).map(|record| {
             History::review(
                 (&view.layers, &view.catalogue),
                 record,
                 (plugin, migrates),
-                reverts,
+                way,
             )
         });
         let review = review.transpose()?.unwrap_or_default();

@@ -11,7 +11,8 @@ use hostd_protocol::cluster_version::{VERSION_LASTING_REMOVAL, VERSION_RELATIONS
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::steps::Chain;
 use hostd_schema::{
-    COUNTER_TAG, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema, Upgrade,
+    COUNTER_TAG, Finding, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema,
+    Severity, Upgrade,
 };
 use hostd_store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
 
@@ -169,6 +170,7 @@ pub(crate) fn kept_schema(schema: &Schema, cluster_version: u32) -> Schema {
     if cluster_version >= VERSION_LASTING_REMOVAL {
         return Schema {
             commands: Vec::new(),
+            not_passwords: Vec::new(),
             ..schema.clone()
         };
     }
@@ -286,9 +288,54 @@ pub(crate) fn check(
         has_other_rows: has_other_rows && !migrates,
     };
     let mut report = upgrade.check();
+    if let Some(running) =
+        running.filter(|_| next.description().state_version == record.state_version)
+    {
+        lost_collections(layers, record, [running, next], &mut report)?;
+    }
     let versions = (running.map(|it| &*it.settings), &*next.settings);
     crate::data::settings::check_upgrade(layers, name, versions, next.digest(), &mut report)?;
     Ok(report)
+}
+
+/// Finds the collections with data that only the running version names. One that is renamed
+/// begins empty, so a counter would give out its numbers again.
+fn lost_collections(
+    layers: &Layers,
+    record: &Record,
+    [running, next]: [&Plugin; 2],
+    report: &mut Report,
+) -> Result<(), Fault> {
+    // An older build does not list the names that it uses without a declaration.
+    let is_listed = !next.collections.is_empty() || !record.keeps(&next.digest());
+    for place in running
+        .collections
+        .difference(&next.collections)
+        .filter(|_| is_listed)
+    {
+        let (kind, name) = place.split_once(' ').unwrap_or_default();
+        let Some(at) = ["Counter", "Cell", "Map", "List"]
+            .iter()
+            .position(|it| *it == kind)
+        else {
+            continue;
+        };
+        // The keys of all collections differ from those of tables only in their first byte.
+        let mut prefix = hostd_schema::table_prefix(name);
+        prefix[0] = COUNTER_TAG + at as u8;
+        if record.has_rows(layers, &prefix)? && report.findings.iter().all(|it| it.place != *place)
+        {
+            report.findings.push(Finding {
+                severity: Severity::Breaks,
+                place: place.clone(),
+                change: "is removed or renamed, so its data cannot be read".into(),
+                advice: "keep its name. Under another name it begins empty, and a counter at 0"
+                    .into(),
+                callers: Vec::new(),
+            });
+        }
+    }
+    Ok(())
 }
 
 /// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.

@@ -1,5 +1,6 @@
 //! Validates and compiles a component. The first thing that is wrong with it refuses it, the same on every node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
@@ -8,7 +9,7 @@ use hostd_protocol::{PluginDescription, codec};
 use hostd_query::Queries;
 use hostd_schema::steps::{STEPS_SECTION, Steps};
 use hostd_schema::{
-    CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
+    CommandSpec, Invariant, Language, Layouts, Leaks, Ownership, Schema, Secrets, Settings,
 };
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, Lift};
@@ -95,16 +96,30 @@ fn always_encodes_replies(exported: &str) -> bool {
 /// The steps in a valid component. Each raises the schema's version, by which cursors, imports and undos tell whether rows may
 /// have another meaning.
 fn steps(component: &[u8], exported: &str, schema: &mut Schema) -> Result<Steps, String> {
-    let mut sections = Parser::new(0).parse_all(component).flatten();
-    let section = sections.find_map(|payload| match payload {
-        Payload::CustomSection(it) if it.name() == STEPS_SECTION => Some(it.data()),
-        _ => None,
-    });
+    let section = custom_section(component, STEPS_SECTION);
     let section = section.ok_or("its steps were stripped from the file; build it again")?;
     let steps = Steps::new(section, exported, schema)?;
     let count = steps.names().count() as u32;
     schema.state_version = schema.state_version.wrapping_add(count);
     Ok(steps)
+}
+
+/// The collections that a component declares, or that its build has found, such as `Counter next`.
+fn collections(component: &[u8], schema: &Schema) -> BTreeSet<String> {
+    let section = custom_section(component, "hostd-collections").unwrap_or_default();
+    let found: Vec<String> = serde_json::from_slice(section).unwrap_or_default();
+    found
+        .into_iter()
+        .chain(schema.stored.keys().cloned())
+        .collect()
+}
+
+fn custom_section<'a>(component: &'a [u8], name: &str) -> Option<&'a [u8]> {
+    let mut sections = Parser::new(0).parse_all(component).flatten();
+    sections.find_map(|payload| match payload {
+        Payload::CustomSection(it) if it.name() == name => Some(it.data()),
+        _ => None,
+    })
 }
 
 impl Engine {
@@ -203,12 +218,15 @@ impl Engine {
             .flat_map(|it| &it.schedule)
             .any(|it| it.zone.is_some());
         let secrets = usable(&description.name, "schema", Secrets::new(exported));
-        let mut exposed = secrets.exposed(&schema, built.language);
+        let leaks = Leaks::new(&schema, &secrets, built.language);
+        let mut exposed = leaks.problems(&schema);
         let strict_problem = (schema.is_strict() && !exposed.is_empty())
             .then(|| std::mem::take(&mut exposed).join(". Also "));
         start_warnings.extend(exposed);
         Ok(Plugin {
             strict_problem,
+            leaks,
+            collections: collections(file, &schema),
             digest,
             imports,
             language: built.language,

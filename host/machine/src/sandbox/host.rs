@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_FREE_TOMBSTONES, VERSION_STRICT};
+use hostd_protocol::cluster_version::{VERSION_FREE_TOMBSTONES, VERSION_GUARDS, VERSION_STRICT};
 use hostd_protocol::{
     Access, Claims, Limits, Outcome, Rejection, RejectionCode, Reply, Revision, TimeNs,
 };
@@ -150,6 +150,8 @@ pub(crate) struct Task {
     pub(crate) caller: String,
     /// The caller's claims, or empty; see [`Plugin::claims`](super::Plugin::claims).
     pub(crate) claims: Claims,
+    /// Whether errors must not name other rows, whose keys may be other people's addresses.
+    pub(crate) is_for_outsider: bool,
     /// Those of its plugin.
     pub(crate) logins: Option<Logins>,
     pub(crate) plugin_name: Arc<str>,
@@ -323,6 +325,21 @@ impl Scope {
     pub(crate) fn is_strict(&self) -> bool {
         let has_version = |task: &Task| task.cluster_version >= VERSION_STRICT;
         self.declares_strict && self.task.as_deref().is_some_and(has_version)
+    }
+
+    /// Whether the guards of secrets and passwords fail the running command.
+    pub(crate) fn is_guarded(&self) -> bool {
+        let has_version = |task: &Task| task.cluster_version >= VERSION_GUARDS;
+        self.is_strict() || self.task.as_deref().is_some_and(has_version)
+    }
+
+    /// As [`Self::mistake`], for one that endangers a secret or an account.
+    #[cold]
+    pub(crate) fn danger(&mut self, message: &str) -> Result<(), Rejection> {
+        if self.is_guarded() {
+            return Err(trapped(message));
+        }
+        self.mistake(message)
     }
 
     /// Reports something that a right program can do, but seldom does. It fails the command of a strict plugin, and is

@@ -47,7 +47,17 @@ impl Engine {
                 let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
                 let problem = problem.or(plugin.index_problem.as_ref());
                 let problem = problem.or(plugin.ownership.as_ref().err());
-                let strict_problem = plugin.strict_problem.clone().map(PluginError::Schema);
+                // No node refuses a password of plain text, because a released version has accepted it.
+                let schema = plugin.schema();
+                let plain_password = schema
+                    .password_warnings()
+                    .next()
+                    .filter(|_| schema.is_strict());
+                let strict_problem = plugin
+                    .strict_problem
+                    .clone()
+                    .or(plain_password)
+                    .map(PluginError::Schema);
                 let problem = problem.or(strict_problem.as_ref());
                 return Ok(Inspection {
                     problems: problem.cloned().into_iter().collect(),
@@ -57,7 +67,7 @@ impl Engine {
                     ownership: plugin.ownership().to_vec(),
                     keeps_memory: plugin.keeps_memory(u32::MAX),
                     warnings: plugin.start_warnings.clone(),
-                    strict_advice: plugin.strict_advice(),
+                    strict_advice: plugin.strict_advice().map(String::from),
                 });
             }
             Err(CompileError::Fault(fault)) => return Err(fault),

@@ -97,6 +97,17 @@ impl Finished {
             self.messages.push(Message::reason(&reason));
         }
     }
+
+    /// Fails the call for a mistake that shows only at its end.
+    #[cold]
+    pub(crate) fn trap(&mut self, message: impl Into<String>) {
+        self.outcome = Ok(Err(Rejection::new(
+            hostd_protocol::RejectionCode::Trapped,
+            message,
+        )));
+        self.writes.clear();
+        self.events.clear();
+    }
 }
 
 pub(super) type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
@@ -545,6 +556,7 @@ impl Instance {
         let HostState { scope, scratch, .. } = self.store.data_mut();
         scope.output.begin(std::mem::take(&mut task.messages));
         scope.writes = task.layers.empty_writes();
+        scratch.hides_keys = task.is_for_outsider;
         scope.task = Some(task);
         scratch.begin(cluster_version, scope.is_strict());
         // Copying costs time, whether or not the plugin reads what it is given.

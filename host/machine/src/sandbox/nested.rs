@@ -280,6 +280,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         published: earlier.map_or_else(Published::default, |earlier| earlier.published),
         caller: callee.identity.clone(),
         claims: Claims::default(),
+        is_for_outsider: caller.is_for_outsider,
         logins: callee.logins,
         plugin_name: Arc::clone(callee.name),
         source: caller.source,

@@ -61,12 +61,10 @@ impl From<Level> for plugin_logs::Level {
 /// What happens with the messages of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Messages {
-    /// They are logged at once, and kept.
-    #[default]
-    Logged,
     /// They are not logged, because the command has run before and the log has them.
     Dropped,
-    /// They are only kept, until it is certain that the command does not run again.
+    /// They are kept until it is certain that the command has not crashed, and does not run again.
+    #[default]
     Collected,
 }
 
@@ -256,18 +254,12 @@ impl Output {
         }
         let mut message = Message::new(Some(plugin), Level::Error, &text, false);
         message.kind = MessageKind::Place;
-        if self.messages == Messages::Logged {
-            message.log();
-        }
         self.kept.push(message);
     }
 
     /// What happens with the messages of a callee: [`Self::adopt`] gets them.
     pub(super) fn for_callee(&self) -> Messages {
-        match self.messages {
-            Messages::Dropped => Messages::Dropped,
-            Messages::Logged | Messages::Collected => Messages::Collected,
-        }
+        self.messages
     }
 
     /// Writes a callee's messages. They count as the command's, so that many calls cannot write more than one.
@@ -308,10 +300,11 @@ impl Output {
         }
         let is_admitted = !matches!(message.kind, MessageKind::Omitted(_))
             && self.admit(message.text.len().min(MESSAGE_BYTES_MAX));
-        if is_admitted && self.messages == Messages::Logged {
-            message.log();
-        }
         if message.plugin.is_none() {
+            // Outside of a command, there is no secret and no end to wait for.
+            if is_admitted {
+                message.log();
+            }
             return;
         }
         if is_admitted {

@@ -1,5 +1,6 @@
 //! A compiled plugin.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::Claims;
@@ -10,7 +11,7 @@ use hostd_protocol::cluster_version::{
 use hostd_query::Queries;
 use hostd_schema::steps::Steps;
 use hostd_schema::{
-    CommandSpec, Invariant, Language, Layouts, Ownership, Schema, Secrets, Settings,
+    CommandSpec, Invariant, Language, Layouts, Leaks, Ownership, Schema, Secrets, Settings,
 };
 
 use super::code::Runnable;
@@ -48,6 +49,10 @@ pub struct Plugin {
     pub(crate) index_problem: Option<PluginError>,
     /// Why it is refused, from cluster version 16 on, because it is strict.
     pub(crate) strict_problem: Option<String>,
+    pub(crate) leaks: Leaks,
+    /// The counters, cells, maps and lists that it is known to use, such as `Counter next`. No
+    /// outcome depends on them.
+    pub(crate) collections: BTreeSet<String>,
     /// Why it cannot have logins. It is refused for that only by a cluster version that knows the import.
     pub(crate) login_problem: Option<String>,
     /// Whether it imports `zones`, or has a schedule in one.
@@ -109,15 +114,12 @@ impl Plugin {
     }
 
     /// Advice for the author of a plugin with tables or routes that is not strict.
-    pub fn strict_advice(&self) -> Option<String> {
+    pub fn strict_advice(&self) -> Option<&'static str> {
         let schema = &self.schema;
         let has_uses = !schema.tables.is_empty() || schema.routes().next().is_some();
-        (has_uses && !schema.is_strict()).then(|| {
-            format!(
-                "the plugin is not strict, so likely mistakes are only warnings. Fix those that `hostctl plugin test` prints, and \
-                 then add {}",
-                self.language.strict()
-            )
+        (has_uses && !schema.is_strict()).then_some({
+            "the plugin's schema lacks `strict`, so likely mistakes are only warnings; run `hostctl plugin sdk`, or without an SDK \
+             see docs/reference/schema.md"
         })
     }
 

@@ -12,6 +12,7 @@ use serde_bytes::ByteBuf;
 use super::View;
 use crate::Fault;
 use crate::access::callees::Callees;
+use crate::access::guards;
 use crate::access::policy::{self, Action};
 use crate::data::keyspace::databases::Selection;
 use crate::logins::login_has_ended;
@@ -152,7 +153,7 @@ impl Ran<'_> {
             counters.add_call(self.outcome.is_err());
         }
         if is_last && !self.messages.is_empty() {
-            self.messages.iter().for_each(Message::log);
+            crate::plugins::logs::to_node_log(&view.catalogue, &self.messages);
             if let Some(logs) = &view.logs {
                 logs.add(
                     &view.catalogue,
@@ -402,6 +403,13 @@ impl View {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
         }
+        let (command, caller) = (
+            (&*target.installed.plugin, &*description.name),
+            (&*self.policy, query.principal),
+        );
+        if let Err(rejection) = guards::check_caller(command, caller, self.cluster_version()) {
+            return refused(rejection);
+        }
         let clock = (self.time, self.schema_dates());
         let encoded = match target.typed_arguments(query.arguments, clock, self.cluster_version()) {
             Ok(encoded) => encoded,
@@ -459,16 +467,23 @@ impl View {
         let mut task = self.read_task((installed, database), (time, number), layers, instances);
         task.caller = installed.plugin.caller(query.principal);
         task.claims = installed.plugin.claims(query.claims);
+        let command = &target.description().name;
+        // The guard reads a reply, and not its JSON.
+        let json_form = json_form.filter(|_| !installed.plugin.leaks.checks(command));
         task.wanted_json = json_form.map(|form| (form, self.schema_dates()));
         task.fuel_max = match budget {
             Budget::Short => limits.fuel_per_command.min(Budget::SHORT_FUEL),
             Budget::Medium => task.fuel_max.min(Budget::MEDIUM_FUEL),
             Budget::Full => task.fuel_max,
         };
-        let command = &target.description().name;
         let counters = &target.usage.queried;
         let sample = counters.begin_sample(self.engine.stopwatch);
         let mut finished = instance.call(task, command, query.arguments, &target.key_patterns);
+        guards::check_reply(
+            (&installed.plugin, command),
+            &mut finished,
+            self.cluster_version(),
+        );
         counters.add_run(&finished);
         counters.end_sample(sample);
         if instance.is_reusable() {
@@ -529,6 +544,7 @@ impl View {
         Box::new(Task {
             databases: Selection::new(Arc::clone(&installed.databases), database, 0),
             caller: String::new(),
+            is_for_outsider: false,
             claims: Claims::default(),
             logins: None,
             migrating: false,

@@ -66,6 +66,11 @@ pub const ISSUERS: Feature = Feature {
     lack: "does not record issuers",
 };
 
+const CHANGES: Feature = Feature {
+    version: since::VERSION_CHANGES,
+    lack: "does not number its changes",
+};
+
 const MIGRATIONS: Feature = Feature {
     version: since::VERSION_ACCOUNTING,
     lack: "cannot check or cancel a migration",
@@ -208,6 +213,7 @@ impl Request {
             Self::ChangeOutbox(change) => outbox(change),
             Self::Deploy { request, .. } => deploy(request),
             Self::Rollback { request, .. } => rollback(request),
+            Self::Changes => declare(Administer, Read, "rollback --list").unaudited(),
             Self::Site(change) => site(change),
             Self::Retired10(it)
             | Self::Retired25(it)
@@ -218,6 +224,9 @@ impl Request {
                 MigrationRequest::Retired2(it) => match *it {},
                 MigrationRequest::Trial { .. } => {
                     declare(Administer, Read, "plugin upgrade --dry-run")
+                }
+                MigrationRequest::RollbackTrial { .. } => {
+                    declare(Administer, Read, "rollback --dry-run")
                 }
                 MigrationRequest::AwaitsVerdict { .. } => declare(Observe, Read, "migration phase"),
                 MigrationRequest::Steps { .. } => declare(Observe, Read, "migration status"),
@@ -346,6 +355,7 @@ fn rollback(request: &RollbackRequest) -> Operation {
         Subject::Only => "rollback".into(),
         Subject::Application(name) => format!("rollback {}", shortened(name, 64)),
         Subject::Plugin(name) => format!("rollback of the deploy of {}", shortened(name, 64)),
+        Subject::Change(number) => format!("rollback --to {number}"),
     };
     planned(&words, request.confirmation.as_ref())
 }
@@ -390,7 +400,9 @@ fn steps(deployment: &Deployment) -> Operation {
         steps => format!("{}: {}", deployment.application, steps.join(", ")),
     };
     let has = |is_it: fn(&Step) -> bool| deployment.steps.iter().any(is_it);
-    let (kind, feature) = if has(|it| matches!(it, Step::TakenBack(_))) {
+    let (kind, feature) = if has(|it| matches!(it, Step::GoBack { .. })) {
+        ("rollback", CHANGES)
+    } else if has(|it| matches!(it, Step::TakenBack(_))) {
         ("rollback", STEPS)
     } else if has(|it| matches!(it, Step::Remember(..))) {
         ("deploy", STEPS)

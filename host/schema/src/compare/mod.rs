@@ -7,6 +7,7 @@ mod defaults;
 mod difference;
 mod once;
 mod stored;
+mod strictness;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -121,6 +122,7 @@ impl<'a> Upgrade<'a> {
             self.compare_stored(&mut report);
             self.compare_conversions(&mut report);
             self.compare_handlers(&mut report);
+            self.compare_strictness(&mut report);
             if let Some(old) = self.running.filter(|running| running.declared) {
                 let (new, report) = (self.next, &mut report);
                 Callers {
@@ -188,6 +190,13 @@ impl Report {
             format!("{place}, field {path}")
         };
         self.add(severity, place, &difference.describe(), advice);
+    }
+}
+
+impl Finding {
+    /// Whether it is about an edited step. That breaks no caller, and needs a consent of its own.
+    pub fn is_edited_step(&self) -> bool {
+        self.change == crate::steps::EDITED
     }
 }
 

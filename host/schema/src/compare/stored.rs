@@ -63,7 +63,7 @@ impl Upgrade<'_> {
         let Some(next) = self.next.table(&table.name) else {
             if running.is_some() {
                 let advice = if self.chain.is_some_and(|it| it.direction == Direction::Down) {
-                    "its rows stay, but nothing can read them; if you need them, export them first"
+                    "its rows stay, and nothing can read them until a deploy brings the table back"
                         .into()
                 } else {
                     format!(
@@ -188,6 +188,12 @@ impl Upgrade<'_> {
                     "absent values become the default, and are stored so with the next write"
                         .into(),
                 ),
+                None if difference == Difference::FieldRemoved
+                    && both.is_some_and(|it| it.0.is_guarded()) =>
+                {
+                    let advice = "each row loses it when it is written again, so a rollback stops if a row has a value in it";
+                    (Severity::Breaks, advice.into())
+                }
                 None if difference == Difference::FieldRemoved => {
                     let rename = self.language.rename_field(otherwise);
                     (
@@ -511,6 +517,12 @@ pub(super) fn misread(difference: &Difference, language: Language) -> Option<Str
 impl Schema {
     fn job(&self, name: &str) -> Option<&Job> {
         self.jobs.iter().find(|job| job.name == name)
+    }
+
+    /// Whether it has a table or a field, such as `orders` or `users.phone`.
+    pub fn has_place(&self, place: &str) -> bool {
+        let (table, path) = place.split_once('.').unwrap_or((place, ""));
+        (self.table(table)).is_some_and(|it| path.is_empty() || paths::has((self, &it.row), path))
     }
 
     /// The tables and fields that `writer` has stored and this version lacks, such as `orders` or `users.phone`.

@@ -338,7 +338,7 @@ impl Layout {
 
     /// Refuses a row of an admin that a strict plugin could not store itself. It may lack fields.
     pub fn refuse_nan(&self, row: &[u8]) -> Result<(), Invalid> {
-        let problem = "is NaN, which a strict plugin does not store; give a number, or write the row while the plugin is not strict";
+        let problem = "is NaN, which the plugin does not store; give a number";
         match self.field_with_nan(row).filter(|_| self.schema.is_strict()) {
             Some(field) => Err(Invalid::new(problem).within(field)),
             None => Ok(()),

@@ -28,6 +28,8 @@ pub struct Ledger {
     pub report: MigrationReport,
     /// `None` if placeholders and constants are no losses, as in a migration that has begun before cluster version 14.
     pub wipes: Option<Wipes>,
+    /// Empty before cluster version 17.
+    pub obstacles: super::Obstacles,
 }
 
 /// Counts of placeholders and constants, by table and field. The state keeps them.
@@ -174,7 +176,7 @@ impl Transition<'_> {
         sign: i64,
         dates: Dates,
     ) -> bool {
-        let Ledger { report, wipes } = &mut *ledger;
+        let Ledger { report, wipes, .. } = &mut *ledger;
         let (old, new) = (Filled::all(self.old, old), Filled::all(self.new, new));
         let rows: Vec<_> = new
             .iter()
@@ -383,7 +385,7 @@ impl Transition<'_> {
 
     /// Completes a report in which all rows are counted. `is_whole` says that the plugin has changed a copy of the data, in
     /// which hostd cannot follow a row that gets another key.
-    pub fn complete(self, Ledger { report, wipes }: &mut Ledger, is_whole: bool) {
+    pub fn complete(self, Ledger { report, wipes, .. }: &mut Ledger, is_whole: bool) {
         report.complete = true;
         for (name, table) in &mut report.tables {
             let missing = |counts: &Counts| (counts.before - counts.after).max(0);
@@ -431,7 +433,7 @@ impl Transition<'_> {
     /// Why a complete report looks like that of a rename that does not copy its values, if it does.
     pub fn incomplete_rename(
         self,
-        Ledger { report, wipes }: &Ledger,
+        Ledger { report, wipes, .. }: &Ledger,
         declaration: Declaration<'_>,
     ) -> Option<String> {
         let mut converted = report
@@ -473,7 +475,7 @@ impl Transition<'_> {
     /// Why the new version must not take over, if a complete report has losses that the plugin does not declare.
     pub fn refusal(
         self,
-        Ledger { report, wipes }: &Ledger,
+        Ledger { report, wipes, .. }: &Ledger,
         declaration: Declaration<'_>,
     ) -> Option<String> {
         let is_loss = |counts: &Counts| counts.lost > 0 && !counts.declared;

@@ -5,6 +5,7 @@
 //! *leftovers*, which no later version must take for its own.
 
 mod account;
+mod obstacles;
 mod rewrite;
 mod sample;
 #[cfg(test)]
@@ -14,6 +15,7 @@ mod wipes;
 use hostd_protocol::migration::MigrationReport;
 
 pub use self::account::{Ledger, Wipes};
+pub use self::obstacles::Obstacles;
 use crate::{Conversion, Schema, Table, Type, key, paths, value};
 
 /// A key of a plugin's state and its value.
@@ -37,6 +39,8 @@ pub struct Leftover {
     pub table: String,
     /// Such as `table users, field code`.
     pub place: String,
+    /// The same as `users.code`.
+    pub path: String,
     /// The version that has stored them.
     pub version: String,
 }
@@ -162,12 +166,18 @@ impl<'a> Transition<'a> {
         // A version without a schema may use any row.
         for writer in writers.iter().filter(|_| self.old.declared) {
             for table in &writer.tables {
-                for place in self.leftover_places(writer, table) {
+                for field in self.leftover_fields(writer, table) {
+                    let name = &table.name;
+                    let (place, path) = match field {
+                        Some(it) => (format!("table {name}, field {it}"), format!("{name}.{it}")),
+                        None => (format!("table {name}"), name.clone()),
+                    };
                     if found.iter().all(|known| known.place != place) {
                         let (table, version) = (table.name.clone(), writer.version.clone());
                         found.push(Leftover {
                             table,
                             place,
+                            path,
                             version,
                         });
                     }
@@ -177,11 +187,12 @@ impl<'a> Transition<'a> {
         found
     }
 
-    fn leftover_places(self, writer: &Schema, written: &Table) -> Vec<String> {
+    /// `None` stands for the whole table.
+    fn leftover_fields(self, writer: &Schema, written: &Table) -> Vec<Option<String>> {
         let name = &written.name;
         let readers = self.readers(name).into_iter();
         let Some(running) = self.old.table(name) else {
-            return readers.map(|_| format!("table {name}")).collect();
+            return readers.map(|_| None).collect();
         };
         let paths = readers.flat_map(|reader| {
             let types = [
@@ -191,9 +202,7 @@ impl<'a> Transition<'a> {
             ];
             paths::find(types, |types| matches!(types, [Some(_), None, Some(_)]))
         });
-        paths
-            .map(|path| format!("table {name}, field {path}"))
-            .collect()
+        paths.map(Some).collect()
     }
 
     /// A leftover that a conversion would lose although the new version has its field. The report cannot count it, because

@@ -49,6 +49,7 @@ fn encode(schema: &Schema, row: &Value) -> (Vec<u8>, Vec<u8>) {
 /// The report of a migration that makes the second row of each pair from the first.
 fn report(transition: Transition<'_>, rows: &Value) -> Ledger {
     let mut report = Ledger {
+        obstacles: crate::Obstacles::default(),
         report: transition.report(),
         wipes: Some(Wipes::default()),
     };

@@ -88,6 +88,24 @@ impl Schema {
         str::from_utf8(hash).ok()
     }
 
+    /// The names by which a login can mean the user of this row: its primary key, and its unique fields.
+    pub fn user_names(&self, table: &Table, row: &[u8]) -> Vec<String> {
+        let unique = table
+            .indexes
+            .iter()
+            .filter(|it| it.unique)
+            .map(|it| &it.fields);
+        let text = |fields: &Vec<String>| {
+            let [name] = &fields[..] else { return None };
+            let ty = self.without_option(&self.field(table, name)?.ty).0;
+            let value = crate::value::field(row, name).ok()??;
+            Some(crate::decode::plain_text(
+                self.value_json(ty, value, crate::Dates::default()).ok()?,
+            ))
+        };
+        unique.chain([&table.key]).filter_map(text).collect()
+    }
+
     /// The same row with another hash.
     pub fn with_hash(&self, table: &Table, mut row: &[u8], hash: &str) -> Option<Vec<u8>> {
         let wanted = crate::value::tag(self.hash_field(table)?);

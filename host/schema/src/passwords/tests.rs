@@ -242,4 +242,8 @@ fn plain_text_that_is_named_as_a_password_gets_a_warning() {
     assert_eq!(warns("password_reset_token", json!("text")), [false; 2]);
     assert_eq!(warns("has_password", json!("bool")), [false; 2]);
     assert_eq!(warns("password", new()), [false; 2]);
+    let plain = load(&[("smtp-password", json!("text"))], json!({})).unwrap();
+    let mut schema = crate::Schema::clone(plain.schema());
+    schema.not_passwords.push("smtpPassword".into());
+    assert_eq!(schema.warnings(), [""; 0]);
 }

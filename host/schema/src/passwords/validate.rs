@@ -14,7 +14,11 @@ const MIN_MAX: u32 = 64;
 
 impl Schema {
     /// The types that a value can have in it, each with the fields of the nearest record around it.
-    fn reached<'a>(&'a self, root: &'a Type, enters_records: bool) -> Vec<(&'a Type, &'a [Field])> {
+    pub(crate) fn reached<'a>(
+        &'a self,
+        root: &'a Type,
+        enters_records: bool,
+    ) -> Vec<(&'a Type, &'a [Field])> {
         let (mut all, mut visited) = (vec![(root, &[][..])], BTreeSet::new());
         let mut next = 0;
         while let Some(&(ty, beside)) = all.get(next) {
@@ -36,7 +40,7 @@ impl Schema {
         all
     }
 
-    fn passwords_in<'a>(
+    pub(crate) fn passwords_in<'a>(
         &'a self,
         ty: &'a Type,
         enters_records: bool,
@@ -250,9 +254,13 @@ impl Schema {
     }
 
     /// One sentence for each write with plain text whose name says that it is a password.
-    pub(crate) fn password_warnings(&self) -> impl Iterator<Item = String> {
+    pub fn password_warnings(&self) -> impl Iterator<Item = String> {
         let is_plain = |(name, ty): &(&String, &Type)| {
             says_password(name)
+                && !self
+                    .not_passwords
+                    .iter()
+                    .any(|it| crate::leaks::spelling(it) == crate::leaks::spelling(name))
                 && self.password(ty).is_none()
                 && self
                     .reached(ty, false)
@@ -269,7 +277,8 @@ impl Schema {
             let (name, _) = arguments.chain(fields.map(|it| (&it.name, &it.ty))).find(is_plain)?;
             Some(format!(
                 "`{name}` of `{}` stays readable in the log and in backups, also if it is secret; if it is a user's password, \
-                 give it the type of a new password or of an attempt (docs/reference/plugins/passwords.md)",
+                 give it the type of a new password or of an attempt (docs/reference/plugins/passwords.md). Otherwise list its name in the \
+                 plugin's option `not_passwords` (Go: `NotPasswords`, TypeScript: `notPasswords`)",
                 command.name
             ))
         })

@@ -1,10 +1,12 @@
 //! Named steps of migrations. `document` is their format, and `recorded` the tables that they lead to. `chain` composes those
 //! that a cluster lacks, `run` takes a row through them, and `conform` gives it the form of a type. `trial` runs a step for a test.
+//! `guard` counts what a rollback would lose.
 
 mod chain;
 mod conform;
 mod document;
 pub mod generate;
+mod guard;
 mod recorded;
 mod run;
 #[cfg(test)]
@@ -30,6 +32,9 @@ const STEPS_MAX: usize = 1_000;
 const SECTION_BYTES_MAX: usize = 4 << 20;
 const SEEDS_MAX: usize = 2_000;
 const NAME_BYTES_MAX: usize = 128;
+
+/// The change of a finding about a step whose files differ from those that a cluster has run.
+pub const EDITED: &str = "was edited after it ran in this cluster";
 
 /// The steps of one version of a plugin, with its functions for them.
 #[derive(Clone, Debug, Default)]

@@ -1,5 +1,7 @@
 //! Takes rows through a [`Chain`], and checks that each step can be taken back.
 
+use std::collections::BTreeSet;
+
 use super::chain::{Lane, Parent, Source, Stage};
 use super::conform::Conform;
 use super::{Chain, Direction, Work};
@@ -29,14 +31,17 @@ pub struct Converted {
     pub is_unchanged: bool,
     /// The rows that it adds to other tables.
     pub filled: Vec<OwnedPair>,
+    /// What a guarded rollback would lose of it, such as `users.phone`.
+    pub losses: BTreeSet<String>,
 }
 
 /// One row on its way.
-struct Run<'a, E> {
+pub(super) struct Run<'a, E> {
     chain: &'a Chain,
     environment: &'a mut dyn Environment<E>,
     /// The keys that the stored row refers to, with their tables' prefixes. `None` for a seed row.
     parents: Option<Vec<Vec<u8>>>,
+    losses: BTreeSet<String>,
 }
 
 impl Chain {
@@ -54,15 +59,12 @@ impl Chain {
             .table_of(key)
             .map(|it| self.schema.row_fields(it.0));
         let as_stored = || next.map(|it| self.schema.conform(it, row));
-        let mut run = Run {
-            chain: self,
-            environment,
-            parents: Some(
-                table
-                    .map(|it| self.referred_to(it, row))
-                    .unwrap_or_default(),
-            ),
-        };
+        let mut run = Run::new(self, environment);
+        run.parents = Some(
+            table
+                .map(|it| self.referred_to(it, row))
+                .unwrap_or_default(),
+        );
         for lane in self.lanes_of(name) {
             let pairs = run.pairs(lane, row)?;
             if lane.is_fill {
@@ -71,6 +73,7 @@ impl Chain {
                 converted.own = pairs.into_iter().next();
             }
         }
+        converted.losses = run.losses;
         if table.is_none() || self.work_of(name) <= Work::Read {
             if let Some(Err(invalid)) = as_stored() {
                 return Err(self.unfit(&invalid).into());
@@ -89,11 +92,7 @@ impl Chain {
         &self,
         environment: &mut dyn Environment<E>,
     ) -> Result<Vec<OwnedPair>, E> {
-        let mut run = Run {
-            chain: self,
-            environment,
-            parents: None,
-        };
+        let mut run = Run::new(self, environment);
         let mut pairs = Vec::new();
         for lane in &self.lanes {
             if let Source::Seeds(rows) = &lane.source {
@@ -180,25 +179,45 @@ impl Parent {
     }
 }
 
-impl<E: From<String>> Run<'_, E> {
+impl<'a, E: From<String>> Run<'a, E> {
+    pub(super) fn new(chain: &'a Chain, environment: &'a mut dyn Environment<E>) -> Self {
+        Self {
+            chain,
+            environment,
+            parents: None,
+            losses: BTreeSet::new(),
+        }
+    }
+
     /// What a row becomes in the new version.
     fn pairs(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<OwnedPair>, E> {
-        let (chain, mut pairs) = (self.chain, Vec::new());
-        let table = chain
-            .schema
-            .table(&lane.into)
-            .expect("a lane ends in a table");
-        let fields = chain.schema.row_fields(table);
-        for row in self.lane(lane, row)? {
-            let row = chain
-                .schema
-                .conform(fields, &row)
-                .map_err(|it| chain.unfit(&it))?;
-            let key =
-                key_of(&chain.schema, fields, &table.key, &row).map_err(|it| chain.unfit(&it))?;
-            pairs.push(([table.prefix(), key].concat(), row));
+        let rows = self.lane(lane, row)?;
+        let pairs = rows.iter().map(|row| self.pair(lane, row));
+        let pairs: Result<_, _> = pairs.collect();
+        Ok(pairs.map_err(|it| self.chain.unfit(&it))?)
+    }
+
+    /// The same without checks. A row that fails on its way, or needs a look-up, makes no pair.
+    pub(super) fn try_pairs(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<OwnedPair>, E> {
+        let mut rows = Vec::from_iter(self.chain.schema.conform(&lane.start, row));
+        for stage in &lane.stages {
+            for row in std::mem::take(&mut rows) {
+                if stage.lookups.is_empty() {
+                    rows.extend(self.stage(stage, &row)?.unwrap_or_default());
+                }
+            }
         }
-        Ok(pairs)
+        Ok(rows.iter().flat_map(|row| self.pair(lane, row)).collect())
+    }
+
+    /// A row at the end of its lane, with its key.
+    fn pair(&self, lane: &Lane, row: &[u8]) -> Result<OwnedPair, Invalid> {
+        let schema = &self.chain.schema;
+        let table = schema.table(&lane.into).expect("a lane ends in a table");
+        let fields = schema.row_fields(table);
+        let row = schema.conform(fields, row)?;
+        let key = key_of(schema, fields, &table.key, &row)?;
+        Ok(([table.prefix(), key].concat(), row))
     }
 
     fn lane(&mut self, lane: &Lane, row: &[u8]) -> Result<Vec<Vec<u8>>, E> {
@@ -229,7 +248,11 @@ impl<E: From<String>> Run<'_, E> {
         };
         let mut input = row.to_vec();
         for parent in &stage.lookups {
-            if let Some(found) = self.look_up(stage, parent, row)? {
+            // What the other row loses counts when that one is converted.
+            let losses = self.losses.clone();
+            let found = self.look_up(stage, parent, row)?;
+            self.losses = losses;
+            if let Some(found) = found {
                 input.extend(tag(&parent.name));
                 let _ = push_child(&mut input, |out| {
                     out.extend(found);
@@ -251,7 +274,7 @@ impl<E: From<String>> Run<'_, E> {
         Ok(outputs.and_then(|all| all.iter().map(complete).collect()))
     }
 
-    /// Fails unless the other direction makes `old` of `new` again.
+    /// Fails unless the other direction makes `old` of `new` again. A guard notes a loss instead.
     fn check_back(&mut self, stage: &Stage, old: &[u8], new: Option<&Vec<u8>>) -> Result<(), E> {
         let is_up = self.chain.direction == Direction::Up;
         let Some(back) = &stage.back else {
@@ -284,6 +307,10 @@ impl<E: From<String>> Run<'_, E> {
                 if differing.peek().is_none() {
                     return Ok(());
                 }
+                if self.chain.is_guarded() {
+                    (self.losses).extend(differing.map(|it| format!("{table}.{}", it.name)));
+                    return Ok(());
+                }
                 match differing.find(|it| !is_dropped(it)).map(|it| &it.name) {
                     Some(field) if is_up => format!(
                         "`down` does not restore {table}.{field}. Correct it, or `up` if that loses a part of the value, as it does \
@@ -296,6 +323,10 @@ impl<E: From<String>> Run<'_, E> {
                              twice. Correct `down`, or remove it if there is no way back"
                         .into(),
                 }
+            }
+            _ if self.chain.is_guarded() => {
+                self.losses.insert(table.clone());
+                return Ok(());
             }
             _ if !is_up => format!("the old version cannot keep all that a row of {table} has now"),
             Ok(_) => {

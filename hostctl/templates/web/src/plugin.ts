@@ -9,7 +9,6 @@ import { forgotPassword, resetPassword } from "./resets";
 import { posts, resets, users } from "./tables";
 
 export default plugin({
-  strict: true,
   logins: true,
   tables: [users, resets, posts],
   queries: { newest },

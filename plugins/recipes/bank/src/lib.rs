@@ -14,7 +14,7 @@ struct Account {
 
 struct Bank;
 
-#[plugin(strict = true, tables = [Account])]
+#[plugin(tables = [Account])]
 impl Bank {
     /// Opens an account, or sets its balance.
     #[write(example = "open ada 100")]

@@ -49,7 +49,7 @@ struct Payment {
 
 struct Checkout;
 
-#[plugin(strict = true, tables = [Item, Order])]
+#[plugin(tables = [Item, Order])]
 impl Checkout {
     /// Adds units of an item, and replies how many are available.
     #[write(example = "restock lamp 5")]

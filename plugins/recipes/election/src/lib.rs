@@ -34,7 +34,7 @@ impl Election {
         let mut line = line(ctx, election);
         // A candidate that was silent for too long must queue again, after all others.
         line.retain(|(_, until)| !ctx.is_past(*until));
-        let until = ctx.now() + time;
+        let until = ctx.now().saturating_add(time);
         if let Some(known) = line.iter_mut().find(|(known, _)| known.name == name) {
             known.1 = until;
         } else {

@@ -22,8 +22,9 @@ impl Limiter {
         let each = period.checked_div(times);
         let each = each.ok_or_else(|| Rejection::invalid_argument("`times` must be 1 or more"))?;
         let times = ctx.map::<String, Time>(RESTED);
-        let rested = times.get(what).unwrap_or(ctx.now()).max(ctx.now()) + each;
-        let wait = rested.since(ctx.now() + period);
+        let rested = times.get(what).unwrap_or(ctx.now()).max(ctx.now());
+        let rested = rested.saturating_add(each);
+        let wait = rested.since(ctx.now().saturating_add(period));
         if wait.is_zero() {
             times.insert(what, &rested);
             ctx.timer(what).set(rested);

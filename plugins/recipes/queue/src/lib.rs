@@ -28,7 +28,7 @@ struct Taken {
 
 struct Queue;
 
-#[plugin(strict = true, tables = [Job], state_version = 2, migrates = [1])]
+#[plugin(tables = [Job], state_version = 2, migrates = [1])]
 impl Queue {
     /// Puts a job into a queue.
     ///

@@ -19,7 +19,7 @@ async function values(zoo: ZooClient): Promise<void> {
     least: -(2n ** 63n),
     most: MOST,
     ratio: 0.1,
-    limits: [-Infinity, NaN, 0.1, 1e300],
+    limits: [-Infinity, 0.1, 1e300],
     class: "größe",
     bytes: Uint8Array.of(0, 255),
     digest: Uint8Array.of(1, 2, 3, 255),

@@ -130,7 +130,7 @@ func run(ctx *hostd.Context, o op, base int32) string {
 }
 
 func init() {
-	hostd.Register(hostd.Plugin{Name: "model", Strict: true,
+	hostd.Register(hostd.Plugin{Name: "model",
 		Limits: map[string]uint64{"fuel_per_command": 5_000_000_000, "memory_bytes_max": 256 << 20}})
 	hostd.Write("change", func(ctx *hostd.Context, args struct{ Body body }) (outcomes []string, _ error) {
 		for _, o := range args.Body.Ops {

@@ -1,4 +1,4 @@
-//! The same strict plugin in each language, which must pass the same script.
+//! The same plugin in each language, which must pass the same script.
 
 use std::path::Path;
 use std::process::Command;
@@ -40,6 +40,40 @@ fn passes(directory: &Path, file: &str) -> Result<String> {
     let place = format!("{file}:{}", line.context("nothing panics")? + 1);
     let is_panic = |line: &str| line.contains("bad hunter2") && line.contains(&place);
     ensure!(printed.lines().any(is_panic), "{printed}");
+
+    let script = directory.join("tests/scripts/secrets.script");
+    std::fs::write(&script, "> leak marked-secret\n> user\n---\n")?;
+    let test = [
+        "test",
+        "--component",
+        "votes.wasm",
+        "--bless",
+        ".",
+        "secrets",
+    ];
+    let (printed, script) = (said(directory, &test)?.1, std::fs::read_to_string(script)?);
+    let (_, outcomes) = script
+        .split_once("---")
+        .context("the script has outcomes")?;
+    ensure!(
+        printed.contains("leak has crashed") && outcomes.contains("has the secret field"),
+        "{printed}\n{script}"
+    );
+    let shown = printed + outcomes;
+    ensure!(
+        !shown.contains("wrong marked-secret") && !shown.contains("sk-4711"),
+        "{shown}"
+    );
+
+    std::fs::write(
+        directory.join(file),
+        code.replace("\"smtp_password\"", "\"other\""),
+    )?;
+    let (is_built, printed) = said(directory, &["build", "--out", "plain.wasm"])?;
+    ensure!(
+        !is_built && printed.contains("stays readable in the log"),
+        "{printed}"
+    );
     Ok(code)
 }
 
@@ -79,6 +113,16 @@ fn go_and_typescript_pass_and_a_mistake_fails_their_build() -> Result<()> {
         let place = TempDir::new()?;
         let directory = template(&place, sdk.name, &[])?;
         let code = passes(&directory, sdk.source).context(sdk.name)?;
+        if sdk.name == GO.name {
+            let keyed =
+                code.replace("\"time\"\n", "\"time\"\n\"crypto/rand\"\n") + "var key = rand.Text()";
+            std::fs::write(directory.join(sdk.source), keyed)?;
+            let (is_built, printed) = said(&directory, &["build"])?;
+            ensure!(
+                !is_built && printed.contains("from crypto/rand"),
+                "{printed}"
+            );
+        }
         let code = code.replace(right, "n++") + declaration;
         std::fs::write(directory.join(sdk.source), code)?;
         let (is_built, printed) = said(&directory, &["build"])?;

@@ -77,20 +77,22 @@ pub(super) async fn round(user: &mut User, versions: &[Arc<[u8]>]) -> Result<()>
         client
             .call("members.member", ["1", "A", "bo@x", "owner"])
             .await?;
-        deployed.push(next);
+        let history = insist(|| client.changes()).await?.into_iter();
+        let mut own = history.filter(|it| it.application.as_deref() == Some(APPLICATION));
+        deployed.push((next, own.next_back().map_or(0, |it| it.number)));
     }
-    for earlier in deployed.iter().rev().skip(1) {
-        roll_back(user, earlier).await?;
-    }
-    Ok(())
+    let by_default = Subject::Application(APPLICATION.into());
+    roll_back(user, by_default, &deployed[deployed.len() - 2].0).await?;
+    let (first, number) = &deployed[0];
+    roll_back(user, Subject::Change(*number), first).await
 }
 
-async fn roll_back(user: &User, earlier: &Application) -> Result<()> {
+async fn roll_back(user: &User, subject: Subject, earlier: &Application) -> Result<()> {
     let client = &user.client;
     let all = differences(client, earlier).await?;
-    let plan = insist(|| client.plan_rollback(Subject::Application(APPLICATION.into())));
-    let confirmation = confirm(plan.await?.plan);
-    let ask = || insist(|| client.roll_back(APPLICATION, confirmation.clone()));
+    let plan = || insist(|| client.plan_rollback(subject.clone()));
+    let confirmation = confirm(plan().await?.plan);
+    let ask = || insist(|| client.roll_back(subject.clone(), confirmation.clone()));
     while ask().await?.is_some() {
         user.counters.add("rollbacks that migrated", 1);
         for _ in 0..LOOKS_MAX {
@@ -114,6 +116,11 @@ async fn roll_back(user: &User, earlier: &Application) -> Result<()> {
     ensure!(
         left.is_empty(),
         "after a rollback, {left:?} are not as before the deploy"
+    );
+    let changes = plan().await?.plan.changes;
+    ensure!(
+        changes.is_empty(),
+        "a repeated rollback would change {changes:?}"
     );
     user.counters.add("rollbacks checked", 1);
     Ok(())

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use books::{Change, Kind, Model, Project, Version};
+use books::{Change, Kind, Model, Project, Version, Write};
 use hostd_client::{CallError, CallOptions, RejectionCode, TableQuery, UpgradeOptions};
 use hostd_protocol::{PluginChange, hex};
 use tokio::time::sleep;
@@ -99,6 +99,16 @@ impl Steps {
     /// Writes through the commit that has run last. Returns `false` if another one has taken over.
     async fn write(&self, user: &User, state: &mut State, running: usize) -> Result<bool> {
         let write = state.model.choose(state.chance.below(u64::MAX));
+        self.send(user, state, running, write).await
+    }
+
+    async fn send(
+        &self,
+        user: &User,
+        state: &mut State,
+        running: usize,
+        write: Write,
+    ) -> Result<bool> {
         let arguments = state.model.arguments(&self.commits[running].version, write);
         state.writes += 1;
         let options = CallOptions {
@@ -112,6 +122,39 @@ impl Steps {
             Err(error) => bail!("{write:?} has failed: {error}"),
         }
         Ok(true)
+    }
+
+    /// Writes to the table that a step of the running commit has filled, if there is one. A rollback
+    /// without consent must then stop.
+    async fn try_to_lose(
+        &self,
+        user: &User,
+        state: &mut State,
+        [running, next]: [usize; 2],
+    ) -> Result<()> {
+        let Some(write) = state.model.choose_new(state.chance.below(u64::MAX)) else {
+            return Ok(());
+        };
+        self.send(user, state, running, write).await?;
+        let (client, digest) = (&user.client, self.commits[next].digest);
+        let mut options = UpgradeOptions::default();
+        (options.reverts, options.allow_breaking) = (true, true);
+        insist(|| client.activate_with(digest, true, options, |_| {})).await?;
+        loop {
+            let (all, _) = insist(|| client.plugins()).await?;
+            let plugin = all
+                .into_iter()
+                .find(|it| it.name == PLUGIN && it.migration.is_none());
+            if let Some(plugin) = plugin {
+                ensure!(
+                    plugin.digest != Some(hex(&digest)),
+                    "a rollback has lost {write:?}"
+                );
+                user.counters.add("rollbacks that stopped", 1);
+                return self.compare(user, &state.model).await;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
     }
 
     /// Deploys a later commit, or rolls back to the one before.
@@ -128,6 +171,9 @@ impl Steps {
         } else {
             later.start + state.chance.below(later.len().min(3) as u64) as usize
         };
+        if let Some(running) = running.filter(|_| options.reverts) {
+            self.try_to_lose(user, state, [running, next]).await?;
+        }
         let commit = &self.commits[next];
         let activate = || async {
             client.upload(&commit.component, |_| {}).await?;

@@ -24,14 +24,10 @@ func main() {
 		}
 	}
 	generate(os.Stdout, module.commands(), module.fields)
-	// hostctl looks for these comments, and fails the build at the second kind.
-	kind := "warning"
-	if module.hasOption("Strict") {
-		kind = "error"
-	}
+	// hostctl fails the build at these comments.
 	for _, mistake := range module.mistakes() {
 		at := files.Position(mistake.at)
-		fmt.Printf("// %s: %s:%d: %s\n", kind, at.Filename, at.Line, mistake.text)
+		fmt.Printf("// error: %s:%d: %s\n", at.Filename, at.Line, mistake.text)
 	}
 	if module.usesRelations {
 		fmt.Print("\nfunc init() { _hostd.UseRelations() }\n")

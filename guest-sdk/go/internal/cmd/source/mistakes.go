@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// A mistake is code that compiles, and in a plugin does not do what it says. It fails the build of a strict plugin, so each
+// A mistake is code that compiles, and in a plugin does not do what it says. It fails the build, so each
 // rule leaves out the cases in which the code can be right.
 type mistake struct {
 	at   token.Pos

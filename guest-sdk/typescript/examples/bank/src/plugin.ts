@@ -54,4 +54,4 @@ const solvent = invariant({
   },
 });
 
-export default plugin({ strict: true, tables: [accounts], commands: { open, transfer, balance }, invariants: { solvent } });
+export default plugin({ tables: [accounts], commands: { open, transfer, balance }, invariants: { solvent } });

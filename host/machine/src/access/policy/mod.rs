@@ -78,6 +78,13 @@ pub(crate) fn is_visitor(policy: &Policy, identity: &str) -> bool {
     identity == ANONYMOUS && !allows(policy, identity, Action::Administer)
 }
 
+/// Whether a caller is a visitor, an end user or the sender of a webhook.
+pub(crate) fn is_outsider(policy: &Policy, identity: &str) -> bool {
+    is_visitor(policy, identity)
+        || subject_of(policy, identity).is_some()
+        || identity.starts_with(hostd_protocol::principal::WEBHOOK_PREFIX)
+}
+
 /// An action that needs permission.
 #[derive(Clone, Copy, Debug)]
 pub enum Action<'a> {

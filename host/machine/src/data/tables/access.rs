@@ -61,6 +61,10 @@ pub(crate) struct Scratch {
     pub(super) notes_writes: bool,
     /// What the running operation has found for [`Scope::mistake`](crate::sandbox::host::Scope::mistake).
     pub(super) mistake: Option<String>,
+    /// The same for [`Scope::danger`](crate::sandbox::host::Scope::danger).
+    pub(super) danger: Option<String>,
+    /// Whether errors leave out the keys of rows that the command has not named.
+    pub(crate) hides_keys: bool,
 }
 
 /// How the tables treat the running command.
@@ -91,7 +95,7 @@ impl Scratch {
         }
         self.loops.clear();
         self.premature.clear();
-        self.mistake = None;
+        (self.mistake, self.danger) = (None, None);
     }
 }
 

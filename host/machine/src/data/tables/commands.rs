@@ -175,6 +175,7 @@ impl Machine {
         let overwritten =
             self.bulk(moment)
                 .overwritten((write, &places), &writes, checked.counts)?;
+        let users = self.changed_accounts(&plugins, &writes)?;
         let committed = match (checked.refused.pop(), write.purpose) {
             (None, _) => match self
                 .bulk(moment)
@@ -189,6 +190,9 @@ impl Machine {
             (Some((_, refusal)), _) if write.count() == 1 => Err(refusal),
             (Some((number, refusal)), _) => Err(at_row(number, refusal)),
         };
+        if committed.is_ok() {
+            self.log_out(moment, &users)?;
+        }
         self.state.layers.forget_reads();
         if let (Ok(()), Purpose::Import(step)) = (&committed, write.purpose) {
             self.bulk(moment)

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use hostd_protocol::Access::{self, Read, Write};
+use hostd_protocol::rows::write::STILL_REFERENCED;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::Layout;
 use hostd_store::{Value, space_prefix};
@@ -256,9 +257,18 @@ pub(crate) fn follow_references(mut store: Store<'_>) -> wasmtime::Result<Result
     });
     let fuel = tables.fuel;
     let judged = (scratch.mistake.take()).map_or(Ok(()), |it| scope.mistake(&it));
+    let hides_keys = scratch.hides_keys;
     store.set_fuel_left(fuel);
     match followed {
         Ok(()) => Ok(judged),
+        // A missing row is one that the command has named. The others here belong to anybody.
+        Err(Stop::Refused(Rejection {
+            code: RejectionCode::Rejected(code),
+            ..
+        })) if hides_keys && [STILL_REFERENCED, "duplicate"].contains(&&*code) => {
+            let message = "a row must stay, because other rows refer to it";
+            Ok(Err(Rejection::new(RejectionCode::Rejected(code), message)))
+        }
         Err(Stop::Refused(rejection)) => Ok(Err(rejection)),
         Err(stop) => Err(ends_command(stop)),
     }
@@ -426,7 +436,8 @@ fn run<T, L: List, const N: usize>(
     };
     let result = work(&mut tables, table, lists);
     let fuel = tables.fuel;
-    let judged = (scratch.mistake.take()).map_or(Ok(()), |it| scope.mistake(&it));
+    let judged = (scratch.danger.take()).map_or(Ok(()), |it| scope.danger(&it));
+    let judged = judged.and((scratch.mistake.take()).map_or(Ok(()), |it| scope.mistake(&it)));
     store.set_fuel_left(fuel);
     let result = result.map_err(ends_command)?;
     judged?;

@@ -84,6 +84,17 @@ impl<'a> Indexes<'a> {
         bounds: (u32, u64),
         writes: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
+        let entries = self.entries_and_duplicates((layers, layouts), bounds, writes)?;
+        Ok(entries.and_then(Entries::without_duplicates))
+    }
+
+    /// As [`Self::entries`], but a duplicate is no error.
+    pub(crate) fn entries_and_duplicates(
+        &self,
+        (layers, layouts): (&Layers, &Layouts),
+        bounds: (u32, u64),
+        writes: &Writes,
+    ) -> Result<Result<Entries, String>, Fault> {
         self.changes((layers, layouts), bounds, writes, |key| {
             Ok(layers.get(key)?.map(|row| row.value))
         })
@@ -95,7 +106,7 @@ impl<'a> Indexes<'a> {
         (layers, layouts): (&Layers, &Layouts),
         bounds: (u32, u64),
         rows: &Writes,
-    ) -> Result<Result<Writes, String>, Fault> {
+    ) -> Result<Result<Entries, String>, Fault> {
         // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates,
         // and keeps a row that was written meanwhile from counting twice.
         let removes = (self.all.iter()).any(|(_, index)| index.unique || index.totals.is_some());
@@ -110,10 +121,10 @@ impl<'a> Indexes<'a> {
         (space, key_bytes_max): (u32, u64),
         writes: &Writes,
         old_value: impl Fn(&Key) -> Result<Option<Value>, Fault>,
-    ) -> Result<Result<Writes, String>, Fault> {
-        let mut entries = Writes::new();
+    ) -> Result<Result<Entries, String>, Fault> {
+        let (mut entries, mut duplicates) = (Writes::new(), Vec::new());
         if self.all.is_empty() {
-            return Ok(Ok(entries));
+            return Ok(Ok(Entries::default()));
         }
         let space = space_prefix(space);
         // Added last, because one command can exchange the unique values of two rows.
@@ -182,9 +193,8 @@ impl<'a> Indexes<'a> {
                     .get_with(&entries, &key)?
                     .filter(|other| **other != *primary)
             {
-                return Ok(Err(format!(
-                    "the unique index {} has duplicates: the rows {} and {} have the same {}; change one of them, and \
-                     upgrade again",
+                duplicates.push(format!(
+                    "the unique index {} has duplicates: the rows {} and {} have the same {}",
                     index.name,
                     row_name(self.schema, table, &other),
                     row_name(self.schema, table, primary),
@@ -192,7 +202,8 @@ impl<'a> Indexes<'a> {
                         .refined
                         .clone()
                         .unwrap_or_else(|| index.fields.join(" and ")),
-                )));
+                ));
+                continue;
             }
             entries.insert(key, Some(primary.into()));
         }
@@ -200,7 +211,28 @@ impl<'a> Indexes<'a> {
             let stored = layers.get(&key)?.map(|row| row.value);
             entries.insert(key, totals::changed(stored.as_deref(), &delta));
         }
-        Ok(Ok(entries))
+        Ok(Ok(Entries {
+            writes: entries,
+            duplicates,
+        }))
+    }
+}
+
+/// The changes of index entries that go with some rows.
+#[derive(Default)]
+pub(crate) struct Entries {
+    pub(crate) writes: Writes,
+    /// A sentence for each row that has no entry in a unique index, because another row has it.
+    pub(crate) duplicates: Vec<String>,
+}
+
+impl Entries {
+    /// The writes, or the error for the first duplicate.
+    pub(crate) fn without_duplicates(self) -> Result<Writes, String> {
+        match self.duplicates.first() {
+            Some(first) => Err(format!("{first}; change one of them, and upgrade again")),
+            None => Ok(self.writes),
+        }
     }
 }
 

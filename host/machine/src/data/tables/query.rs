@@ -418,7 +418,7 @@ impl Tables<'_> {
         limit: u32,
     ) -> Result<Vec<u8>, Stop> {
         if let Some(field) = selection.secret_in_cursor() {
-            self.scratch.mistake = Some(format!(
+            self.scratch.danger = Some(format!(
                 "the cursor of this page of the table '{}' shows the secret field `{field}` to the caller; page over an index \
                  without it, or fix it with `eq`",
                 selection.layout.table().name

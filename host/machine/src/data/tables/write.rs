@@ -226,9 +226,14 @@ impl Tables<'_> {
                 && old.is_none_or(|(own, _)| *own != *owner)
             {
                 let refined = table.orders[*index + 1].refined.as_ref();
-                let (owner, table) = (table.key_text(&owner), table.table());
+                let owner = if self.scratch.hides_keys {
+                    "another row".into()
+                } else {
+                    format!("the row '{}'", table.key_text(&owner))
+                };
+                let table = table.table();
                 return Err(Stop::Duplicate(format!(
-                    "the row '{owner}' of the table '{}' has the same values in the unique index '{}'{}",
+                    "{owner} of the table '{}' has the same values in the unique index '{}'{}",
                     table.name,
                     table.indexes[*index].name,
                     refined.map(|it| format!(" on {it}")).unwrap_or_default()

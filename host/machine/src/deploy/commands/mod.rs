@@ -1,9 +1,11 @@
 //! Applies the steps of a deploy, unless the cluster has changed since they were planned.
 
+mod by_hand;
 mod rollback;
 
 use hostd_protocol::deploy::{Deployment, OUTDATED, Step};
 use hostd_protocol::migration::MigrationChange;
+use hostd_protocol::rollback::ChangeKind;
 use hostd_protocol::site::SiteChange;
 use hostd_protocol::{Activated, Command, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 
@@ -98,9 +100,11 @@ impl Machine {
                     return Ok(Err(rejection));
                 }
             } else if let Step::Remember(run, items) = step {
-                self.remember(moment, by, (*run, items))?;
+                self.remember(moment, by, (*run, items), ChangeKind::Deploy)?;
+            } else if let Step::GoBack { run, to, items } = step {
+                self.remember(moment, by, (*run, items), ChangeKind::Rollback(*to))?;
             } else if let Step::TakenBack(run) = step {
-                self.drop_deploy(moment, application, *run)?;
+                self.end_rollback(moment, application, *run)?;
             } else if let Some(command) = Command::of_step(principal, step) {
                 let reply = match self.apply_command(moment, &command, &[], events)? {
                     Ok(reply) => reply,

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use hostd_protocol::TimeNs;
-use hostd_protocol::cluster_version::VERSION_STEPS;
+use hostd_protocol::cluster_version::{VERSION_CHANGES, VERSION_STEPS};
 use hostd_protocol::deploy::{Item, Step};
+use hostd_protocol::rollback::ChangeKind;
 use hostd_protocol::site::Digest;
 
 use crate::Fault;
-use crate::deploy::history::{DEPLOYS_MAX, History, PastDeploy, Values, Waiting, plugin_of};
+use crate::deploy::history::{History, PastDeploy, Values, Waiting, next_number, plugin_of};
 use crate::deploy::records;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Catalogue;
@@ -24,27 +25,31 @@ impl Machine {
         moment: &Moment<'_>,
         (application, principal): (&str, &str),
         (run, changed): (u64, &BTreeSet<Item>),
+        kind: ChangeKind,
     ) -> Result<(), Fault> {
-        // Nothing comes before the first deploy.
-        let Some(record) = records(&self.state.layers)?.remove(application) else {
-            return Ok(());
-        };
+        let is_numbered = self.cluster_version() >= VERSION_CHANGES;
+        if is_numbered {
+            self.close_other_kind(moment, application, kind)?;
+        }
+        let record = records(&self.state.layers)?.remove(application);
         let mut history = History::of(&self.state.layers, application)?;
         let open = (history.deploys).pop_if(|it| !it.is_finished || it.run == run);
-        if open.is_none() && record.run == run {
-            // The first deploy goes on after a migration.
+        // Without numbers, the first deploy is not remembered, also if it goes on after a migration.
+        if !is_numbered && (record.as_ref()).is_none_or(|it| open.is_none() && it.run == run) {
             return Ok(());
         }
         let mut deploy = open.unwrap_or_else(|| PastDeploy {
-            run,
-            principal: String::new(),
-            time: moment.now,
             began: moment.now,
-            is_finished: false,
             was_open: self.state.policy.is_open(),
-            items: record.items,
-            values: [].into(),
+            items: record.unwrap_or_default().items,
+            ..PastDeploy::default()
         });
+        if is_numbered {
+            deploy.kind = kind;
+            if deploy.number == 0 {
+                deploy.number = next_number(&mut self.state.layers, moment.revision)?;
+            }
+        }
         (deploy.run, deploy.principal, deploy.time) = (run, principal.to_owned(), moment.now);
         for item in changed {
             let value = Values::of(&self.state).get(item)?;
@@ -53,6 +58,51 @@ impl Machine {
         history.deploys.push(deploy);
         history.waiting = None;
         history.save(&mut self.state.layers, application, moment.revision);
+        Ok(())
+    }
+
+    /// Closes an unfinished change before one of another kind begins. A deploy stays in the list
+    /// even if it has had no effect, or else a repeated rollback would take back the one before.
+    pub(super) fn close_other_kind(
+        &mut self,
+        moment: &Moment<'_>,
+        list: &str,
+        next: ChangeKind,
+    ) -> Result<(), Fault> {
+        let mut history = History::of(&self.state.layers, list)?;
+        let Some(open) = history.deploys.last_mut().filter(|it| !it.is_finished) else {
+            return Ok(());
+        };
+        match (open.kind.is_rollback(), next) {
+            (true, ChangeKind::Rollback(_)) | (false, ChangeKind::Deploy) => {}
+            (true, _) => self.finish_deploy(moment, list)?,
+            (false, _) => {
+                open.is_finished = true;
+                history.save(&mut self.state.layers, list, moment.revision);
+            }
+        }
+        Ok(())
+    }
+
+    /// Numbers the deploys from before cluster version 17. Each list also gets an entry for the
+    /// state before its oldest deploy, so that a rollback can name it.
+    pub(crate) fn number_deploys(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+        let layers = &mut self.state.layers;
+        for (application, record) in records(layers)? {
+            let mut history = History::of(layers, &application)?;
+            let began = history.deploys.first().map_or(record.began, |it| it.began);
+            let first = PastDeploy {
+                time: began,
+                began,
+                is_finished: true,
+                ..PastDeploy::default()
+            };
+            history.deploys.insert(0, first);
+            for deploy in &mut history.deploys {
+                deploy.number = next_number(layers, moment.revision)?;
+            }
+            history.save(layers, &application, moment.revision);
+        }
         Ok(())
     }
 
@@ -70,14 +120,23 @@ impl Machine {
         deploy.is_finished = true;
         let corrected = self.corrected_by(&deploy)?;
         // A rollback needs the corrected `down`, which the version of the earlier deploy lacks.
-        if let Some(earlier) = history.deploys.pop_if(|it| Some(it.began) <= corrected) {
+        let has_earlier = history.deploys.len() > usize::from(deploy.number > 0);
+        let is_corrected = |it: &mut PastDeploy| Some(it.began) <= corrected;
+        if has_earlier
+            && !deploy.kind.is_rollback()
+            && let Some(earlier) = history.deploys.pop_if(is_corrected)
+        {
             deploy.values.extend(earlier.values);
             (deploy.began, deploy.was_open) = (earlier.began, earlier.was_open);
             deploy.items = earlier.items;
         }
         for (item, before) in std::mem::take(&mut deploy.values) {
-            // The value of a user does not show a new secret.
-            if matches!(item, Item::User(_)) || Values::of(&self.state).get(&item)? != before {
+            // The value of a user does not show a new secret, and a rollback removes endpoints later.
+            let is_late = deploy.kind.is_rollback() && matches!(item, Item::Endpoint(_));
+            if matches!(item, Item::User(_))
+                || is_late
+                || Values::of(&self.state).get(&item)? != before
+            {
                 deploy.values.insert(item, before);
             }
         }
@@ -85,8 +144,7 @@ impl Machine {
         if !deploy.values.is_empty() || record.is_some_and(|it| it.items != deploy.items) {
             history.deploys.push(deploy);
         }
-        let excess = history.deploys.len().saturating_sub(DEPLOYS_MAX);
-        history.deploys.drain(..excess);
+        history.trim();
         history.save(&mut self.state.layers, application, moment.revision);
         if history.sites(&self.state.catalogue) != sites_before {
             sites::sweep_soon(&mut self.state.layers, moment)?;
@@ -105,9 +163,10 @@ impl Machine {
         Ok(newest)
     }
 
-    /// Drops the last deploy, which this run has taken back, and withdraws its pages.
+    /// Ends the rollback of this run, and withdraws the pages that it has taken back. One that was
+    /// planned before cluster version 17 has no entry, and drops that of its deploy.
     #[hostd_planted::site("rollback-twice")]
-    pub(super) fn drop_deploy(
+    pub(super) fn end_rollback(
         &mut self,
         moment: &Moment<'_>,
         application: &str,
@@ -115,7 +174,15 @@ impl Machine {
     ) -> Result<(), Fault> {
         let layers = &mut self.state.layers;
         let mut history = History::of(layers, application)?;
-        if let Some(deploy) = history.deploys.pop() {
+        let newest = history.deploys.len().saturating_sub(1);
+        let taken_back = match history.deploys.last().map(|it| it.kind) {
+            Some(ChangeKind::Rollback(to)) => {
+                let later = history.deploys.iter().filter(|it| it.number > to);
+                later.cloned().collect()
+            }
+            _ => history.deploys.split_off(newest),
+        };
+        for deploy in &taken_back {
             for item in deploy.values.keys() {
                 if let Item::Site(plugin) = item {
                     sites::withdraw(layers, moment, plugin, deploy.began)?;
@@ -124,6 +191,9 @@ impl Machine {
         }
         (history.rolled_back, history.waiting) = (run, None);
         history.save(layers, application, moment.revision);
+        if taken_back.iter().any(|it| it.kind.is_rollback()) {
+            self.finish_deploy(moment, application)?;
+        }
         Ok(())
     }
 

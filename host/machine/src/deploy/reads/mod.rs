@@ -22,9 +22,11 @@ use hostd_protocol::deploy::{
     Action, Application, Change, Confirmation, Deployment, Item, Plan, Shown, Step,
 };
 use hostd_protocol::outbox::OutboxChange;
+use hostd_protocol::rollback::PastChange;
 use hostd_protocol::{Rejection, RejectionCode, hex};
 
 pub use self::rollback::Rollback;
+use super::history::{History, Value, own_list};
 use super::{Record, changes, records};
 use crate::Fault;
 use crate::outbox::endpoints;
@@ -68,6 +70,39 @@ impl DeploysReader<'_> {
     pub fn declared(&self) -> Result<BTreeSet<Item>, Fault> {
         let records = records(&self.view.layers)?.into_values();
         Ok(records.flat_map(|record| record.items).collect())
+    }
+
+    /// The history of changes, the oldest first.
+    pub fn history(&self) -> Result<Vec<PastChange>, Fault> {
+        let applications = records(&self.view.layers)?.into_keys();
+        let own = self
+            .view
+            .catalogue
+            .records()
+            .map(|it| (own_list(it.0), None));
+        let mut all = Vec::new();
+        for (list, application) in applications.map(|it| (it.clone(), Some(it))).chain(own) {
+            for change in History::of(&self.view.layers, &list)?.deploys {
+                let replaced = change.values.iter().filter_map(|value| match value {
+                    (Item::Plugin(name), Some(Value::Digest(it))) => {
+                        Some((name.clone(), Some(*it)))
+                    }
+                    (Item::Plugin(name), _) => Some((name.clone(), None)),
+                    _ => None,
+                });
+                all.push(PastChange {
+                    number: change.number,
+                    kind: change.kind,
+                    time: self.view.date(change.time),
+                    application: application.clone(),
+                    replaced: replaced.collect(),
+                    items: change.values.into_keys().collect(),
+                    principal: change.principal,
+                });
+            }
+        }
+        all.sort_by_key(|it| it.number);
+        Ok(all)
     }
 
     /// What a deploy would do. `versions` has the compiled component of each of the application's plugins.
@@ -157,7 +192,8 @@ impl<'a> Planner<'a> {
         planner.plan_steps(versions)?;
         (planner.plan.changes).sort_by(|one, other| one.item.cmp(&other.item));
         if view.cluster_version() >= VERSION_STEPS {
-            planner.steps.insert(0, planner.remember());
+            let remember = Step::Remember(confirmation.run, planner.changed_items());
+            planner.steps.insert(0, remember);
         }
         Ok(planner)
     }
@@ -194,14 +230,13 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The step that remembers what the plan changes. The environment is only in the record, which is remembered as a whole.
-    fn remember(&self) -> Step {
+    /// What the history remembers. The environment is only in the record, which is remembered as a whole.
+    fn changed_items(&self) -> BTreeSet<Item> {
         let changed = self.plan.changes.iter().filter(|it| {
             matches!(it.action, Action::Add | Action::Change | Action::Remove)
                 && !matches!(it.item, Item::Environment(_))
         });
-        let items = changed.map(|it| it.item.clone());
-        Step::Remember(self.confirmation.run, items.collect())
+        changed.map(|it| it.item.clone()).collect()
     }
 
     #[hostd_planted::site("deploy-records-late")]

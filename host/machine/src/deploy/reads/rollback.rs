@@ -1,15 +1,15 @@
-//! Plans a rollback as a deploy of the values that the last deploy has replaced.
+//! Plans a rollback as a deploy of the values that the changes after its target have replaced.
 //!
 //! The order differs in one point: the version that most probably migrates is activated before everything else. The other steps
 //! wait for its takeover, so they need no state in between, and a failed migration leaves the deploy whole.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::deploy::{
     Action, Application, Confirmation, DeclaredPlugin, Deployment, Item, Step,
 };
-use hostd_protocol::rollback::{RollbackPlan, Subject};
+use hostd_protocol::rollback::{PastChange, RollbackPlan, Subject};
 use hostd_protocol::settings::SettingValue;
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Candidate, Grant, Rejection, RejectionCode, hex};
@@ -18,16 +18,19 @@ use hostd_store::decode;
 use super::{DeploysReader, Planner, items_of};
 use crate::Fault;
 use crate::data::settings::Stored;
-use crate::deploy::history::{DEPLOYS_MAX, History, PastDeploy, Value, Values, plugin_of};
+use crate::deploy::history::{History, PastDeploy, Value, Values, plugin_of};
 use crate::deploy::{Record, changes, records};
 use crate::plugins::uploads;
 use crate::sandbox::Plugin;
 use crate::sites;
 use crate::view::View;
 
-/// The last deploy of an application in one view, and what takes it back.
+/// The changes of an application after a target, in one view, and what takes them back.
 pub struct Rollback {
     view: Arc<View>,
+    /// The number of the target; `None` before cluster version 17.
+    to: Option<u64>,
+    /// The oldest of the changes, with the values that the others have replaced too.
     deploy: PastDeploy,
     /// The items that the deploy has changed, with their earlier values, and the plugins to which they belong.
     application: Application,
@@ -43,30 +46,39 @@ impl Rollback {
         subject: &Subject,
         confirmation: Option<&Confirmation>,
     ) -> Result<Result<Option<Self>, Rejection>, Fault> {
-        let name = match find(&records(&view.layers)?, subject) {
+        let name = match find(&view, subject)? {
             Ok(name) => name,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        let mut history = History::of(&view.layers, &name)?;
+        let history = History::of(&view.layers, &name)?;
         if confirmation.is_some_and(|it| it.run == history.rolled_back) {
             return Ok(Ok(None));
         }
-        let Some(deploy) = history.deploys.pop() else {
+        let Some((to, mut deploy)) = changes_after(&history, subject) else {
             let message = format!(
-                "{name} has no deploy to take back: the cluster remembers the last {DEPLOYS_MAX}, but not the first. `hostctl plugin \
-                 rollback NAME` takes back one plugin. To remove the application, deploy an app.toml with only its `name`"
+                "{name} has no deploy to take back, because the cluster remembers nothing before the newest; see `hostctl rollback \
+                 --list`. To remove the application, deploy an app.toml with only its `name`"
             );
             return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
         };
+        if to == Some(deploy.number) {
+            // Nothing has followed the target.
+            deploy.items = records(&view.layers)?
+                .remove(&name)
+                .unwrap_or_default()
+                .items;
+            (deploy.values, deploy.was_open) = ([].into(), false);
+        }
         let mut rollback = Self {
             view,
+            to,
             deploy,
             application: Application::default(),
             problems: Vec::new(),
             replaced_secrets: Vec::new(),
         };
         rollback.application.name = name;
-        rollback.keep_secrets()?;
+        rollback.leave_out()?;
         rollback.declare()?;
         Ok(Ok(Some(rollback)))
     }
@@ -126,12 +138,15 @@ impl Rollback {
         before.map_or_else(|| self.present(item), Ok)
     }
 
-    /// Leaves out each setting whose old or present value is secret, because the old one may have leaked.
-    fn keep_secrets(&mut self) -> Result<(), Fault> {
+    /// Leaves out what is gone already, and each setting whose old or present value is secret,
+    /// because the old one may have leaked.
+    fn leave_out(&mut self) -> Result<(), Fault> {
         for (item, before) in std::mem::take(&mut self.deploy.values) {
-            if let (Some(Value::Setting(old)), Some(Value::Setting(now))) =
-                (&before, self.present(&item)?)
-            {
+            let present = self.present(&item)?;
+            if before.is_none() && present.is_none() {
+                continue;
+            }
+            if let (Some(Value::Setting(old)), Some(Value::Setting(now))) = (&before, present) {
                 let (old, now): (Stored, Stored) = (decode(old)?, decode(&now)?);
                 if old.is_secret || now.is_secret {
                     self.replaced_secrets
@@ -248,6 +263,10 @@ impl Rollback {
         (planner.record.items, planner.is_rollback) = (items, true);
         planner.plan.problems.clone_from(&self.problems);
         planner.plan_steps_back(versions, &recorded, &self.deploy.items)?;
+        if let Some(to) = self.to {
+            let (run, items) = (confirmation.run, planner.changed_items());
+            planner.steps.insert(0, Step::GoBack { run, to, items });
+        }
         self.warn(&mut planner)?;
         Ok(planner)
     }
@@ -364,25 +383,73 @@ impl Planner<'_> {
     }
 }
 
+/// The number of a rollback's target, and the changes after it as one. If there are none, it
+/// returns the target itself.
+fn changes_after(history: &History, subject: &Subject) -> Option<(Option<u64>, PastDeploy)> {
+    let all = &history.deploys;
+    if !history.is_numbered() {
+        return Some((None, all.last()?.clone()));
+    }
+    let target = match subject {
+        Subject::Change(number) => all.iter().position(|it| it.number == *number)?,
+        _ => (all.iter().rposition(|it| !it.kind.is_rollback())?).checked_sub(1)?,
+    };
+    let mut merged = all.get(target + 1).unwrap_or(&all[target]).clone();
+    for (item, before) in all.iter().skip(target + 2).flat_map(|it| &it.values) {
+        let value = (merged.values.entry(item.clone())).or_insert_with(|| before.clone());
+        // A secret that was replaced may have leaked, so only the newest comes back.
+        if value.is_some()
+            && before.is_some()
+            && (is_secret(value.as_ref()) || is_secret(before.as_ref()))
+        {
+            value.clone_from(before);
+        }
+    }
+    Some((Some(all[target].number), merged))
+}
+
+fn is_secret(value: Option<&Value>) -> bool {
+    matches!(value, Some(Value::Setting(row)) if decode(row).is_ok_and(|it: Stored| it.is_secret))
+}
+
 /// The name of the application that is meant.
-fn find(records: &BTreeMap<String, Record>, subject: &Subject) -> Result<String, Rejection> {
+fn find(view: &View, subject: &Subject) -> Result<Result<String, Rejection>, Fault> {
+    let not_found = |problem| Ok(Err(Rejection::new(RejectionCode::NotFound, problem)));
+    if let Subject::Change(number) = *subject {
+        let mut history = DeploysReader { view }.history()?.into_iter();
+        return match history.find(|it| it.number == number && number > 0) {
+            Some(PastChange {
+                application: Some(name),
+                ..
+            }) => Ok(Ok(name)),
+            Some(change) => not_found(format!(
+                "change {number} belongs to no application; use `hostctl plugin rollback {} --to {number}`",
+                change.replaced.into_keys().next().unwrap_or_default()
+            )),
+            None => not_found(format!(
+                "the cluster remembers no change {number}; see `hostctl rollback --list`"
+            )),
+        };
+    }
+    let records = records(&view.layers)?;
     let is_meant = |(name, record): &(&String, &Record)| match subject {
-        // An application that was removed keeps its record.
-        Subject::Only => records.len() == 1 || !record.items.is_empty(),
         Subject::Application(asked) => asked == *name,
         Subject::Plugin(plugin) => record.items.contains(&Item::Plugin(plugin.clone())),
+        // An application that was removed keeps its record.
+        _ => records.len() == 1 || !record.items.is_empty(),
     };
     let meant: Vec<_> = records.iter().filter(is_meant).collect();
     let all: Vec<_> = records.keys().map(String::as_str).collect();
-    let problem = match (&meant[..], subject) {
-        ([(name, _)], _) => return Ok((*name).clone()),
-        _ if all.is_empty() => "nothing was deployed to this cluster".into(),
+    not_found(match (&meant[..], subject) {
+        ([(name, _)], _) => return Ok(Ok((*name).clone())),
+        _ if all.is_empty() => {
+            "nothing was deployed to this cluster; `hostctl plugin rollback NAME` takes back one plugin".into()
+        }
         (_, Subject::Application(asked)) => format!(
             "no application is named '{}'; the cluster has: {}",
             shortened(asked, 64),
             all.join(", ")
         ),
         _ => format!("name one of the applications: {}", all.join(", ")),
-    };
-    Err(Rejection::new(RejectionCode::NotFound, problem))
+    })
 }

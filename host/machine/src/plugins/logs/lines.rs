@@ -87,6 +87,30 @@ pub(super) fn of(
     lines
 }
 
+/// Writes the messages of a command to the node's log. A crash may quote any value, also that of a
+/// callee. So after one in a command with a secret, the log only says where to look.
+pub(crate) fn to_node_log(catalogue: &Catalogue, messages: &[Message]) {
+    let is_secret = |it: &&Message| {
+        let both = it.plugin.as_ref().zip(it.run.as_ref());
+        both.is_some_and(|(plugin, run)| has_secret(catalogue, plugin, &run.command))
+    };
+    let has_crashed =
+        (messages.iter()).any(|it| it.kind == MessageKind::Failure(RejectionCode::Trapped));
+    match messages.iter().filter(|_| has_crashed).find(is_secret) {
+        Some(Message {
+            plugin: Some(plugin),
+            run: Some(run),
+            ..
+        }) => tracing::error!(
+            target: "plugin",
+            plugin = &**plugin,
+            "{} has crashed {HIDDEN}; `hostctl plugin logs {plugin}` shows where",
+            one_line(&run.command)
+        ),
+        _ => messages.iter().for_each(Message::log),
+    }
+}
+
 /// Removes the message that says where a run has stopped. The end of its output may follow that.
 fn take_place(messages: &mut Vec<Message>, run: &Arc<Run>) -> Option<Message> {
     let is_own = |one: &Message| one.run.as_ref().is_some_and(|own| Arc::ptr_eq(own, run));

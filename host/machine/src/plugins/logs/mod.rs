@@ -8,6 +8,8 @@
 pub(crate) mod imports;
 mod lines;
 
+pub(crate) use lines::to_node_log;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

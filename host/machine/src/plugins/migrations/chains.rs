@@ -6,9 +6,11 @@ use hostd_schema::steps::{Chain, Direction, Standing};
 use crate::sandbox::Plugin;
 
 /// The way from one version's rows to another's, if the steps of one begin with those of the other.
-pub(crate) fn chain_between(old: &Plugin, new: &Plugin) -> Option<Chain> {
+pub(crate) fn chain_between(old: &Plugin, new: &Plugin, is_guarded: bool) -> Option<Chain> {
     let ran: Vec<_> = old.steps.names().map(|it| it.0).collect();
     match new.steps.standing(&ran) {
+        Standing::Pending(_) if is_guarded => Some(guarded(old, new, 0)),
+        Standing::Ahead(undone) if is_guarded => Some(guarded(old, new, undone.len())),
         Standing::Pending(first) => Some(forward(old.schema(), new, first)),
         Standing::Ahead(undone) => Some(backward(old, new, undone.len())),
         Standing::Diverged { .. } => None,
@@ -29,4 +31,12 @@ pub(crate) fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
         end.saturating_sub(count)..end,
     );
     Chain::new([old.schema(), new.schema()], code, range, Direction::Down)
+}
+
+/// The way of a rollback to `new`, which takes back the last `count` steps and counts what it
+/// would lose.
+#[hostd_planted::site("unguarded-rollback")]
+pub(crate) fn guarded(old: &Plugin, new: &Plugin, count: usize) -> Chain {
+    let first = old.steps.all().len().saturating_sub(count);
+    backward(old, new, count).guarded(forward(new.schema(), old, first))
 }

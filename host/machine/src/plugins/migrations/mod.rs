@@ -14,7 +14,7 @@ use std::sync::Arc;
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::steps::{Chain, Direction, Work};
-use hostd_schema::{Job, Ledger, Transition, table_prefix};
+use hostd_schema::{Job, Ledger, Obstacles, Transition, table_prefix};
 use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
 use serde::{Deserialize, Serialize};
 
@@ -72,6 +72,9 @@ pub(crate) struct Stepping {
     pub(crate) in_place: BTreeSet<Vec<u8>>,
     /// How often a write has made it begin again.
     pub(crate) restarts: u8,
+    /// Whether its chain has a guard. It follows the other fields in the row, if it is set.
+    #[serde(skip)]
+    pub(crate) is_guarded: bool,
 }
 
 /// What a migration replaces, if all other keys stay where they are.
@@ -305,6 +308,7 @@ impl Migration {
             let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some())
                 .then_some((self.gate, &self.partial, &self.references));
             let mut row = encode_with(&(self, &self.others, accounting), rest.as_ref());
+            let encode = |it: &Stepping| encode_with(it, it.is_guarded.then_some(&true));
             row.extend(self.stepping.iter().flat_map(encode));
             return row;
         }
@@ -325,8 +329,15 @@ impl Migration {
         if !rest.is_empty() {
             (
                 (migration.gate, migration.partial, migration.references),
-                migration.stepping,
-            ) = decode_with(rest)?;
+                rest,
+            ) = decode_first(rest)?;
+        }
+        if !rest.is_empty() {
+            let (stepping, is_guarded): (Stepping, _) = decode_with(rest)?;
+            migration.stepping = Some(Stepping {
+                is_guarded: is_guarded.unwrap_or_default(),
+                ..stepping
+            });
         }
         Ok(migration)
     }
@@ -476,10 +487,10 @@ pub(crate) fn load(
         let row = Migration::from_row(&row.value)?;
         let plugin = compile(engine, layers, &row.to)?;
         let id = u32::from_be_bytes(*id);
-        let chain = row.stepping.as_ref().map(|_| {
+        let chain = row.stepping.as_ref().map(|stepping| {
             let chain = catalogue
                 .by_id(id)
-                .and_then(|it| chains::chain_between(&it.plugin, &plugin));
+                .and_then(|it| chains::chain_between(&it.plugin, &plugin, stepping.is_guarded));
             chain
                 .map(Arc::new)
                 .ok_or_else(|| Fault::Corrupt("a migration without its steps".into()))
@@ -509,8 +520,25 @@ pub(crate) fn report(layers: &Layers, plugin: u32) -> Result<Option<Ledger>, Fau
     let Some(row) = layers.get(&report_key(plugin))? else {
         return Ok(None);
     };
-    let (report, wipes) = decode_with(&row.value)?;
-    Ok(Some(Ledger { report, wipes }))
+    let (report, rest) = decode_first(&row.value)?;
+    let (wipes, obstacles) = (!rest.is_empty())
+        .then(|| decode_with(rest))
+        .transpose()?
+        .unzip();
+    let obstacles = obstacles.flatten().unwrap_or_default();
+    Ok(Some(Ledger {
+        report,
+        wipes,
+        obstacles,
+    }))
+}
+
+fn report_row(ledger: &Ledger) -> Vec<u8> {
+    if ledger.obstacles == Obstacles::default() {
+        return encode_with(&ledger.report, ledger.wipes.as_ref());
+    }
+    let wipes = ledger.wipes.clone().unwrap_or_default();
+    encode(&(&ledger.report, wipes, &ledger.obstacles))
 }
 
 /// Sets what [`report`] returns.
@@ -520,10 +548,7 @@ pub(crate) fn set_report(
     ledger: Option<&Ledger>,
     writes: &mut Writes,
 ) -> Result<(), Fault> {
-    let (key, row) = (
-        report_key(plugin),
-        ledger.map(|it| encode_with(&it.report, it.wipes.as_ref()).into()),
-    );
+    let (key, row) = (report_key(plugin), ledger.map(|it| report_row(it).into()));
     if layers.get_with(writes, &key)? != row {
         writes.insert(key, row);
     }

@@ -62,7 +62,7 @@ pub(super) fn add_exit(linker: &mut Interface<'_>) -> wasmtime::Result<()> {
         "exit",
         |mut store, _: (Result<(), ()>,)| -> wasmtime::Result<()> {
             let scope = &mut store.data_mut().scope;
-            scope.has_private_exit = scope.is_strict();
+            scope.has_private_exit = scope.is_guarded();
             let (output, plugin) = scope.output();
             let reason = match output.last_error(plugin) {
                 "" => "the plugin exited",

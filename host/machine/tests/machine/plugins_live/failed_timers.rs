@@ -155,7 +155,7 @@ fn a_rollback_runs_the_timers_that_failed_after_the_upgrade() {
     assert_eq!(wake(&mut cluster), 1);
     cluster.call("put gated-seat open").unwrap();
     assert_eq!(wake(&mut cluster), 0);
-    assert_eq!(result(&cluster.one(activate(&hostile()))), "rolled back");
+    assert_eq!(result(&cluster.one(activate(&hostile()))), "upgraded");
     assert_eq!(wake(&mut cluster), 1);
     assert_eq!(cluster.rig.query("woken"), Ok(Reply::Integer(1)));
     assert_eq!(failed(&cluster.rig), []);

@@ -24,14 +24,14 @@ fn view(rig: &Rig) -> Arc<View> {
     rig.machine.views().latest()
 }
 
-fn token(outcome: Outcome) -> String {
+pub(super) fn token(outcome: Outcome) -> String {
     match outcome {
         Ok(Reply::Text(token)) => token,
         other => panic!("expected a token, got {other:?}"),
     }
 }
 
-fn works(rig: &Rig, token: &str) -> bool {
+pub(super) fn works(rig: &Rig, token: &str) -> bool {
     view(rig).logins().find(token, 0).unwrap().is_some()
 }
 
@@ -52,7 +52,7 @@ fn with_token(rig: &Rig, token: &str, line: &str) -> Command {
     command
 }
 
-fn allow(rules: &[&str]) -> Command {
+pub(super) fn allow(rules: &[&str]) -> Command {
     let rules = rules.iter().map(|rule| rule.parse().unwrap());
     Command::Policy {
         principal: "admin".into(),

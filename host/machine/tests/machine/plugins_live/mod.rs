@@ -15,6 +15,7 @@ mod databases;
 mod deliveries;
 mod encoded_replies;
 mod failed_timers;
+mod guards;
 mod indexes;
 mod jobs;
 mod logins;

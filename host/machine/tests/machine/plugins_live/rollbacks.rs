@@ -7,11 +7,11 @@ use hostd_machine::{Plugin, Rollback};
 use hostd_protocol::deploy::{Confirmation, Plan};
 use hostd_protocol::json::of_reply;
 use hostd_protocol::migration::MigrationChange;
-use hostd_protocol::rollback::Subject;
+use hostd_protocol::rollback::{ChangeKind, PastChange, Subject};
 use hostd_protocol::{Candidate, Command, PluginChange, Rejection, RejectionCode, Reply};
 use serde_json::json;
 
-use super::cluster::{Cluster, digest, tally, tally_again, tally_keys};
+use super::cluster::{Cluster, activate, digest, tally, tally_again, tally_keys, upload};
 use super::deploys::{App, allow, command, policy, rules, tariff, with_tally};
 use super::settings::set;
 use super::sites::{self, served, stored_after};
@@ -21,11 +21,20 @@ use crate::common::{Log, Rig, component, engine};
 const RULES: &str = "test write /; admin admin";
 
 /// The operator of the application `shop`, who knows these components.
-struct Operator(Vec<Vec<u8>>);
+struct Operator(Vec<Vec<u8>>, Subject);
 
 impl Operator {
     fn of(apps: &[&App]) -> Self {
-        Self(apps.iter().flat_map(|it| it.components.clone()).collect())
+        Self::new(apps.iter().flat_map(|it| it.components.clone()).collect())
+    }
+
+    fn new(components: Vec<Vec<u8>>) -> Self {
+        Self(components, Subject::Application("shop".into()))
+    }
+
+    /// The same operator, who names a change.
+    fn to(&self, number: u64) -> Self {
+        Self(self.0.clone(), Subject::Change(number))
     }
 
     fn versions(&self, rollback: &Rollback) -> Vec<Arc<Plugin>> {
@@ -41,7 +50,7 @@ impl Operator {
 
     fn plan(&self, cluster: &Cluster) -> Result<Plan, Rejection> {
         let view = cluster.rig.machine.views().latest();
-        let rollback = Rollback::of(view, &Subject::Only, None).unwrap()?.unwrap();
+        let rollback = Rollback::of(view, &self.1, None).unwrap()?.unwrap();
         Ok(rollback.plan("ci", &self.versions(&rollback)).unwrap().plan)
     }
 
@@ -58,8 +67,7 @@ impl Operator {
     /// Returns whether the rollback is done.
     fn send(&self, cluster: &mut Cluster, run: &Confirmation) -> Result<bool, Rejection> {
         let view = cluster.rig.machine.views().latest();
-        let subject = Subject::Application("shop".into());
-        let Some(rollback) = Rollback::of(view, &subject, Some(run)).unwrap()? else {
+        let Some(rollback) = Rollback::of(view, &self.1, Some(run)).unwrap()? else {
             return Ok(true);
         };
         let steps = rollback.confirmed("ci", &self.versions(&rollback), run);
@@ -70,6 +78,18 @@ impl Operator {
     fn roll_back(&self, cluster: &mut Cluster) -> bool {
         self.send(cluster, &self.confirm(cluster)).unwrap()
     }
+}
+
+fn history(cluster: &Cluster) -> Vec<PastChange> {
+    let view = cluster.rig.machine.views().latest();
+    view.deploys().history().unwrap()
+}
+
+/// The numbers of the deploys in the history.
+fn deploys(cluster: &Cluster) -> Vec<u64> {
+    let all = history(cluster).into_iter();
+    let deploys = all.filter(|it| matches!(it.kind, ChangeKind::Deploy | ChangeKind::Earlier));
+    deploys.map(|it| it.number).collect()
 }
 
 fn assert_in_force(app: &App, cluster: &Cluster) {
@@ -114,7 +134,7 @@ fn with_members() -> (Cluster, App, App) {
 }
 
 #[test]
-fn each_rollback_goes_one_deploy_back_and_its_retry_does_not() {
+fn a_rollback_goes_to_any_change_and_repeating_it_changes_nothing() {
     let mut cluster = Cluster::new(vec![tally()]);
     let app = |rules: &str| App::new("shop", &format!("{RULES}; ci admin{rules}"));
     let mut apps = vec![
@@ -133,42 +153,107 @@ fn each_rollback_goes_one_deploy_back_and_its_retry_does_not() {
         app.deploy(&mut cluster);
         app.deploy(&mut cluster);
     }
-    let operator = Operator([tally(), tally_again("1.0.1"), tariff("")].into());
-    for earlier in apps.iter().rev().skip(1) {
+    let operator = Operator::new([tally(), tally_again("1.0.1"), tariff("")].into());
+    for _ in 0..2 {
+        assert!(operator.roll_back(&mut cluster));
+        assert_in_force(&apps[2], &cluster);
+        assert_eq!(operator.plan(&cluster).unwrap().changes, []);
+    }
+    let numbers = deploys(&cluster);
+    assert_eq!(numbers.len(), apps.len());
+    for at in [1, 3, 0, 2, 1, 0] {
+        let operator = operator.to(numbers[at]);
         let run = operator.confirm(&cluster);
         assert!(!format!("{run:?}").contains("hunter"));
         for _ in 0..2 {
             assert_eq!(operator.send(&mut cluster, &run), Ok(true));
-            assert_in_force(earlier, &cluster);
+            assert_in_force(&apps[at], &cluster);
         }
+        assert_eq!(operator.plan(&cluster).unwrap().changes, []);
     }
     // The application had taken `tally` over, so that stays.
     assert_eq!(cluster.version(), Ok(Reply::Text("1.0.0".into())));
-    let first = operator.plan(&cluster).unwrap_err();
-    assert!(first.message.contains("only its `name`"), "{first}");
     cluster.others_agree();
 }
 
 #[test]
-fn five_deploys_are_remembered_with_the_values_that_were_set_by_hand() {
+fn the_first_deploy_cannot_be_taken_back() {
+    let first = Operator::new(Vec::new()).plan(&with_tally("")).unwrap_err();
+    assert!(first.message.contains("only its `name`"), "{first}");
+}
+
+#[test]
+fn upgrades_by_hand_are_changes_too() {
+    let mut cluster = with_tally("");
+    let [first, second] = ["1.0.1", "1.0.2"].map(tally_again);
+    let deployed = App::new("shop", "").with(first.clone(), "keys_max=9");
+    deployed.deploy(&mut cluster);
+    cluster.batch(upload(&second));
+    for _ in 0..2 {
+        cluster.one(activate(&second)).unwrap();
+    }
+    let [.., deploy, by_hand] = &history(&cluster)[..] else {
+        panic!("two changes")
+    };
+    assert_eq!(
+        (deploy.kind, by_hand.kind),
+        (ChangeKind::Deploy, ChangeKind::Plugin)
+    );
+    assert_eq!(by_hand.replaced["tally"], Some(digest(&first)));
+    let operator = Operator::new(vec![tally(), first, second]);
+    for _ in 0..2 {
+        assert!(operator.roll_back(&mut cluster));
+        assert_in_force(&deployed, &cluster);
+    }
+    assert!(operator.to(by_hand.number).roll_back(&mut cluster));
+    assert_eq!(cluster.version(), Ok(Reply::Text("1.0.2".into())));
+    cluster.others_agree();
+}
+
+#[test]
+fn deploys_of_cluster_version_16_get_numbers() {
+    let (log, mut rig) = (
+        Log::bootstrapped(Vec::new()).with_cluster_version(16),
+        Rig::new(),
+    );
+    rig.follow(&log);
+    let time = 2_000_000;
+    let mut cluster = Cluster { rig, log, time };
+    let apps = [1, 2, 3, 4].map(|fee| App::new("shop", "").with(tariff(""), &format!("fee={fee}")));
+    for app in &apps {
+        app.deploy(&mut cluster);
+    }
+    let operator = Operator::of(&[&apps[0]]);
+    assert!(operator.roll_back(&mut cluster));
+    cluster
+        .one(Command::Engine {
+            engine: hostd_machine::Engine::identity(),
+        })
+        .unwrap();
+    assert_eq!(deploys(&cluster), [1, 2, 3]);
+    for (operator, at) in [(operator.to(1), 0), (operator.to(3), 2), (operator, 1)] {
+        assert!(operator.roll_back(&mut cluster));
+        assert_in_force(&apps[at], &cluster);
+    }
+}
+
+#[test]
+fn twelve_changes_are_remembered_with_the_values_that_were_set_by_hand() {
     let mut cluster = Cluster::new(Vec::new());
-    let operator = Operator(vec![tariff("")]);
-    for fee in 1..=8 {
+    let operator = Operator::new(vec![tariff("")]);
+    for fee in 1..=14 {
         App::new("shop", "")
             .with(tariff(""), &format!("fee={fee}"))
             .deploy(&mut cluster);
         cluster.one(set(&format!("fee={fee}0 hold={fee}"))).unwrap();
     }
-    for fee in [70, 60, 50, 40, 30] {
-        assert!(operator.roll_back(&mut cluster));
-        assert_eq!(
-            of_reply(&cluster.rig.query("quote").unwrap()),
-            json!([fee, 8])
-        );
-    }
+    assert_eq!(deploys(&cluster), Vec::from_iter(3..=14));
+    let forgotten = operator.to(2).plan(&cluster).unwrap_err();
+    assert_eq!(forgotten.code, RejectionCode::NotFound);
+    assert!(operator.to(3).roll_back(&mut cluster));
     assert_eq!(
-        operator.plan(&cluster).unwrap_err().code,
-        RejectionCode::NotFound
+        of_reply(&cluster.rig.query("quote").unwrap()),
+        json!([30, 14])
     );
 }
 
@@ -195,7 +280,7 @@ fn a_replaced_secret_does_not_come_back() {
     let app = |values| App::new("shop", "").with(tariff(""), values);
     app("fee=1 api_key=leaked").deploy(&mut cluster);
     app("fee=2 api_key=fresh").deploy(&mut cluster);
-    let operator = Operator(vec![tariff("")]);
+    let operator = Operator::new(vec![tariff("")]);
     let warnings = operator.plan(&cluster).unwrap().warnings.join("\n");
     assert!(warnings.contains("tariff.api_key stays"), "{warnings}");
     assert!(operator.roll_back(&mut cluster));
@@ -212,7 +297,7 @@ fn users_and_the_first_admins_stay() {
     App::new("shop", "ann read a")
         .with_user("ann", 3)
         .deploy(&mut cluster);
-    let operator = Operator(Vec::new());
+    let operator = Operator::new(Vec::new());
     let warnings = operator.plan(&cluster).unwrap().warnings.join("\n");
     for part in ["user ann", "user old", "stays closed"] {
         assert!(warnings.contains(part), "{warnings}");
@@ -389,7 +474,7 @@ fn unfinished_deploys_are_taken_back_together_and_their_migration_is_cancelled()
         (cluster.info().state_version, cluster.info().limits),
         (1, Vec::new())
     );
-    operator.plan(&cluster).unwrap_err();
+    assert_eq!(operator.plan(&cluster).unwrap().changes, []);
 }
 
 #[test]
@@ -406,10 +491,14 @@ fn a_deploy_that_ends_with_its_migration_is_not_merged_with_the_next() {
     App::new("shop", "")
         .with(tally_keys(), "keys_max=9")
         .deploy(&mut cluster);
-    let operator = Operator(vec![tally(), tally_keys()]);
+    let operator = Operator::new(vec![tally(), tally_keys()]);
     assert!(operator.roll_back(&mut cluster));
     assert_in_force(&migrated, &cluster);
-    let problems = operator.plan(&cluster).unwrap().problems;
+    let problems = operator
+        .to(deploys(&cluster)[0])
+        .plan(&cluster)
+        .unwrap()
+        .problems;
     assert!(
         problems[0].contains("can neither read nor migrate"),
         "{problems:?}"
@@ -455,16 +544,16 @@ fn pages_are_kept_for_a_rollback_and_those_of_the_undone_deploy_are_deleted() {
     bad.deploy(&mut cluster);
     assert_eq!(served(&cluster), "c: b c d");
 
-    let operator = Operator(vec![tally()]);
+    let operator = Operator::new(vec![tally()]);
     assert!(operator.roll_back(&mut cluster));
     assert_eq!(
         (served(&cluster), stored_after(&mut cluster, 2)),
         ("b: b c".into(), "abc".into())
     );
-    assert!(operator.roll_back(&mut cluster));
+    assert!(operator.to(deploys(&cluster)[1]).roll_back(&mut cluster));
     assert_eq!(
         (stored_after(&mut cluster, 8 * 24), served(&cluster)),
-        ("a".into(), "a: a".into())
+        ("ab".into(), "a: a".into())
     );
     cluster.others_agree();
 }
@@ -516,5 +605,5 @@ fn a_cluster_before_version_16_remembers_nothing() {
             .with_user("ann", secret)
             .deploy(&mut cluster);
     }
-    Operator(Vec::new()).plan(&cluster).unwrap_err();
+    Operator::new(Vec::new()).plan(&cluster).unwrap_err();
 }

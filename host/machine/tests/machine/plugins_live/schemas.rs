@@ -252,10 +252,7 @@ fn a_rollback_is_checked_against_what_was_written_and_its_indexes_are_rebuilt() 
     let mut cluster = with_orders(30);
     cluster.upgrade(file("orders-next")).unwrap();
     cluster.work();
-    assert_eq!(
-        result(&cluster.one(activate(file("orders")))),
-        "rolled back"
-    );
+    assert_eq!(result(&cluster.one(activate(file("orders")))), "upgraded");
     // This version does not maintain the new indexes, and their entries are not deleted yet.
     cluster.call("pay 1").unwrap();
     cluster.call("remove-order 2").unwrap();
@@ -351,7 +348,10 @@ fn a_migration_that_gives_two_rows_one_key_fails() {
     cluster.upgrade(file("orders-migrated")).unwrap();
     cluster.work();
     let reason = info(&cluster).failed.unwrap().reason;
-    assert_eq!(reason, "the migration gives two rows the key orders/0");
+    assert!(
+        reason.starts_with("the migration gives two rows the key orders/0 (at the row orders/"),
+        "{reason}"
+    );
     assert_eq!(checked(&cluster), ("1.0.0".into(), 2));
 }
 

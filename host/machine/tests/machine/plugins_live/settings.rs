@@ -110,7 +110,7 @@ fn a_version_that_would_misread_a_value_is_refused() {
     cluster.one(set("fee=5000000000")).unwrap();
     assert!(cluster.one(activate(&tariff())).is_err());
     cluster.one(set("fee=400")).unwrap();
-    assert_eq!(result(&cluster.one(activate(&tariff()))), "rolled back");
+    assert_eq!(result(&cluster.one(activate(&tariff()))), "upgraded");
     assert_eq!(quote(&cluster), json!([400, 10]));
     let closed = RejectionCode::Rejected("closed".into());
     assert_eq!(code(&cluster.call("charge")), &closed);

@@ -11,7 +11,8 @@ use super::cluster::{Cluster, activate, result};
 use crate::common::{Log, Rig, built, call, code, component};
 
 fn posts() -> Vec<u8> {
-    component("tests/fixtures/posts")
+    // Only such a component can store NaN, which its indexes must sort.
+    super::guards::not_strict(component("tests/fixtures/posts"))
 }
 
 fn posts_own() -> Vec<u8> {

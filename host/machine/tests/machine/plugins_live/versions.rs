@@ -22,7 +22,7 @@ fn a_new_version_takes_over_at_once_and_the_old_one_comes_back() {
     // A new instance counts calls from 1.
     assert_eq!(integer(&cluster.call("calls")), 1);
     assert_eq!(integer(&cluster.call("count apples 1")), 4);
-    assert_eq!(result(&cluster.one(activate(&tally()))), "rolled back");
+    assert_eq!(result(&cluster.one(activate(&tally()))), "upgraded");
     assert_eq!(integer(&cluster.call("count apples 1")), 5);
     let info = cluster.info();
     let versions: Vec<_> = info

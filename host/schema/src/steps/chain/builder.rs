@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::{Chain, Flow, Lane, Parent, Source, Stage, Work, narrows};
+use super::{Chain, Flow, Lane, Parent, REMOVED, Source, Stage, Work, narrows};
 use crate::compare::{Difference, tagged_differences};
 use crate::steps::conform::retyped;
 use crate::steps::recorded::{imported, imported_fields};
@@ -135,7 +135,7 @@ impl Flow {
 }
 
 impl Lane {
-    fn new(source: Source, start: &[Field]) -> Self {
+    pub(in crate::steps) fn new(source: Source, start: &[Field]) -> Self {
         Self {
             source,
             start: start.to_vec(),
@@ -301,7 +301,7 @@ impl Builder<'_> {
         {
             flow.drop(path);
             let advice = "its values are erased with the migration of its table";
-            flow.note(Severity::Breaks, path, "is removed".into(), advice);
+            flow.note(Severity::Breaks, path, REMOVED.into(), advice);
         }
         for path in change
             .drops
@@ -514,6 +514,7 @@ impl Builder<'_> {
             revives_changed: false,
             old: old.clone(),
             lanes: Vec::new(),
+            guard: None,
         };
         let (mut conversions, mut carried) = (Vec::new(), BTreeSet::new());
         for mut flow in std::mem::take(&mut self.flows) {
@@ -608,7 +609,7 @@ impl Builder<'_> {
             tagged_differences((schema, &Type::Record(fields.clone())), (schema, &next.row));
         for (path, _) in found.iter().filter(|it| it.1 == Difference::FieldRemoved) {
             let advice = "its values are erased with the migration of its table; to rename it, run `hostctl migration new NAME`";
-            flow.note(Severity::Breaks, path, "is removed".into(), advice);
+            flow.note(Severity::Breaks, path, REMOVED.into(), advice);
         }
         if self.direction == Direction::Down {
             // The same check as for a step: what the old version has no field for, it would lose.

@@ -11,8 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) use self::builder::check_renames;
 use super::Direction;
 use super::conform::OldNames;
+use super::guard::Guard;
 use crate::compare::tagged_differences;
 use crate::{Field, Finding, Schema};
+
+/// What a finding says of a field whose values are erased.
+pub(super) const REMOVED: &str = "is removed";
 
 /// What a migration has to do with the rows of a table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +52,7 @@ pub struct Chain {
     pub revives_changed: bool,
     pub(super) old: Schema,
     pub(super) lanes: Vec<Lane>,
+    pub(super) guard: Option<Box<Guard>>,
 }
 
 /// The way of some rows to one table.
@@ -150,10 +155,11 @@ impl Chain {
         self.lanes_of(table).any(|it| it.is_fill)
     }
 
-    /// Whether the new version may be unable to read rows in this [shape](Schema::stored_parts).
+    /// Whether the new version may be unable to read or keep rows in this [shape](Schema::stored_parts).
     pub fn must_check(&self, writer: &Schema) -> bool {
         writer.tables.iter().any(|table| {
-            self.work_of(&table.name) == Work::Read && narrows(writer, table, &self.schema)
+            self.work_of(&table.name) == Work::Read
+                && (narrows(writer, table, &self.schema) || self.may_lose(writer, table))
         })
     }
 

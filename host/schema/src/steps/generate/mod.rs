@@ -332,7 +332,13 @@ impl<'a> Drafter<'a> {
         if change.convert {
             self.effects
                 .push(format!("code converts each row of {name}"));
-            change.drops = removed;
+            // A new field may take over the values, as in a split. Then `down` must restore them.
+            let is_old = |new: &Field| {
+                change.before.iter().any(|it| it.name == new.name)
+                    || renames.values().any(|it| *it == new.name)
+            };
+            let is_moved = |path: &String| path.contains('.') || !change.after.iter().all(is_old);
+            change.drops = removed.into_iter().filter(|it| !is_moved(it)).collect();
         }
         // `frozen::step` takes these from a change with code, after `code` has read them.
         change.rename = renames;

@@ -125,7 +125,7 @@ fn run(ctx: &Context, op: &Op, base: i32) -> String {
 
 struct Model;
 
-#[plugin(tables = [Item, Load], strict = true, limits = [fuel_per_command = 5_000_000_000, memory_bytes_max = 256 << 20])]
+#[plugin(tables = [Item, Load], limits = [fuel_per_command = 5_000_000_000, memory_bytes_max = 256 << 20])]
 impl Model {
     /// Runs operations.
     #[write]

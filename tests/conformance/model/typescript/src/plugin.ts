@@ -62,7 +62,6 @@ function run(ctx: Context, { kind, by, item }: Infer<typeof Op>, base: number): 
 const paging = { size: t.u32, after: t.cursor.optional() };
 
 export default plugin({
-  strict: true,
   tables: [items, loads],
   limits: { fuel_per_command: 5_000_000_000, memory_bytes_max: 256 * 2 ** 20 },
   commands: {

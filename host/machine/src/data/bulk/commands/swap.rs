@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_protocol::cluster_version::VERSION_ACCOUNT_CHANGES;
 use hostd_protocol::rows::bulk::{
     Kind, LaterWrites, NOT_EMPTY, Phase, Staged, Stepped, first_step,
 };
@@ -263,6 +264,13 @@ impl Bulk<'_> {
         self.cx.write(shapes)?;
         self.catalogue
             .set_databases(&mut self.cx, installed, databases);
+        // The same ids can belong to other people now.
+        let schema = installed.plugin.schema();
+        if self.cx.cluster_version >= VERSION_ACCOUNT_CHANGES
+            && tables.iter().any(|it| schema.has_hash(it.0.table()))
+        {
+            self.catalogue.end_all_logins(&mut self.cx, installed.id);
+        }
         Ok(())
     }
 

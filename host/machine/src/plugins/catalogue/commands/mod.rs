@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_DATABASES, VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_STEPS,
-    VERSION_STRICT, VERSION_VERDICTS,
+    VERSION_ACCOUNTING, VERSION_CHANGES, VERSION_DATABASES, VERSION_PARTIAL_INDEXES,
+    VERSION_SCHEMA, VERSION_STEPS, VERSION_STRICT, VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::steps::Chain;
+use hostd_schema::steps::Direction;
 use hostd_schema::{Language, table_prefix};
 use hostd_store::{Table, Writes};
 
@@ -21,7 +22,7 @@ use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::settings;
 use crate::logins::Logins;
-use crate::plugins::history::{History, Review};
+use crate::plugins::history::{History, Review, Way};
 use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::uploads;
 use crate::plugins::writers::Takeover;
@@ -55,6 +56,18 @@ impl Catalogue {
         let mut record = installed.record.clone();
         record.set_databases(databases);
         self.put_record(cx, record, Arc::clone(&installed.plugin));
+    }
+
+    /// Gives a plugin an empty key space for its logins, if it has any.
+    pub(crate) fn end_all_logins(self: &mut Arc<Self>, cx: &mut Context<'_>, plugin: u32) {
+        if let Some(installed) = self.by_id(plugin).cloned()
+            && let Some(Logins(old)) = installed.record.logins
+        {
+            let mut record = installed.record.clone();
+            record.logins = Some(Logins(cx.next_number()));
+            cx.drop_spaces([old]);
+            self.put_record(cx, record, Arc::clone(&installed.plugin));
+        }
     }
 
     /// Sets the record of a plugin that runs.
@@ -199,6 +212,17 @@ impl<'a> Plugins<'a> {
             );
             return refuse(RejectionCode::Rejected("already_installed".into()), message);
         }
+        if let Some(running) = self.catalogue.by_id(record.id)
+            && self.cx.cluster_version >= VERSION_CHANGES
+        {
+            let schemas = [&**running.plugin.schema(), &**plugin.schema()];
+            History::set_aside(
+                (self.cx.layers, &self.cx.moment),
+                record.id,
+                schemas,
+                options.reverts,
+            )?;
+        }
         self.replace_version(principal, record, plugin, options)
     }
 
@@ -228,9 +252,23 @@ impl<'a> Plugins<'a> {
                 reason,
             )
         };
-        let Review { chain, report } = self.review(&record, (&plugin, !reads), options.reverts)?;
+        let way = Way::of(options.reverts, self.cx.cluster_version);
+        let Review { chain, report } = self.review(&record, (&plugin, !reads), way)?;
         if let Some(reason) = schemas::refusal(&plugin, &report) {
             return incompatible(reason);
+        }
+        // `--to` can name a later version, whose steps run forward and have no guard.
+        if let Some(chain) = chain.as_ref().filter(|it| !it.is_guarded())
+            && way == Way::BackGuarded
+            && chain.direction == Direction::Up
+            && !options.allow_data_loss
+            && let Some(place) = chain.first_drop()
+        {
+            let message = format!(
+                "the rollback would run steps again that delete values of {place}, also those written since. Save them with \
+                 `hostctl table export` and roll back with --allow-data-loss"
+            );
+            return refuse(RejectionCode::Rejected("removed_values".into()), message);
         }
         let mut takeover = Takeover {
             next: &plugin,
@@ -264,9 +302,13 @@ impl<'a> Plugins<'a> {
             (true, _) if rewrites => Phase::Rewrite,
             (true, _) if fills => Phase::Indexes,
             (true, _) => {
+                let is_rollback = match self.cx.cluster_version {
+                    VERSION_CHANGES.. => options.reverts,
+                    _ => record.keeps(&plugin.digest()),
+                };
                 let what = match record.active {
                     None => "installed",
-                    Some(_) if record.keeps(&plugin.digest()) => "rolled back",
+                    Some(_) if is_rollback => "rolled back",
                     Some(_) => "upgraded",
                 };
                 return self.take_over((record, plugin, principal), what).map(Ok);

@@ -1,8 +1,10 @@
 //! What a plugin's schema means for an upgrade: a version that would misread rows is refused, some versions need a migration,
 //! and the entries of indexes that a version lacks are deleted afterwards.
 
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_SCHEMA, VERSION_STEPS};
-use hostd_schema::steps::Chain;
+use hostd_protocol::cluster_version::{
+    VERSION_ACCOUNTING, VERSION_CHANGES, VERSION_SCHEMA, VERSION_STEPS,
+};
+use hostd_schema::steps::{Chain, Direction};
 use hostd_schema::{Leftover, Report, Severity, Transition, table_prefix};
 use hostd_store::Writes;
 
@@ -10,7 +12,7 @@ use super::Plugins;
 use crate::Fault;
 use crate::data::tables::indexes::{self, Indexes, Prefix};
 use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::history::{self, History, Review};
+use crate::plugins::history::{self, History, Review, Way};
 use crate::plugins::migrations::{self, Accounting, Moving, Stepping, patch};
 use crate::plugins::writers::{self, Takeover};
 use crate::sandbox::Plugin;
@@ -52,12 +54,12 @@ impl Plugins<'_> {
         &self,
         record: &Record,
         next: (&Plugin, bool),
-        reverts: bool,
+        way: Way,
     ) -> Result<Review, Fault> {
         if self.cx.cluster_version < VERSION_STEPS || record.usage(self.cx.usage()).keys == 0 {
             return Ok(Review::default());
         }
-        History::review((self.cx.layers, self.catalogue), record, next, reverts)
+        History::review((self.cx.layers, self.catalogue), record, next, way)
     }
 
     /// How a migration would run a chain, unless the stored rows need none.
@@ -72,6 +74,7 @@ impl Plugins<'_> {
         Ok(is_needed.then(|| Stepping {
             patches: patch::is_possible(chain, next)
                 && accounting.is_some_and(|it| it.rewritten.is_empty()),
+            is_guarded: chain.is_guarded(),
             ..Stepping::default()
         }))
     }
@@ -107,14 +110,39 @@ impl Plugins<'_> {
         let leftovers = transition.leftovers(&writers);
         // A rollback is the way to undo a removal.
         options.keep_old_values |= record.keeps(&next.digest()) && !options.allow_data_loss;
+        let knows_changes = self.cx.cluster_version >= VERSION_CHANGES;
+        if knows_changes {
+            // Its consent to a loss is about the new values, and not about those that it brings back.
+            let runs_steps =
+                chain.is_some_and(|it| it.direction == Direction::Up && !it.steps.is_empty());
+            let set_aside = History::of(layers, record.id)?.set_aside;
+            let are_set_aside =
+                !leftovers.is_empty() && leftovers.iter().all(|it| set_aside.contains(&it.path));
+            options.keep_old_values |=
+                (options.reverts && !runs_steps) || (are_set_aside && !options.allow_data_loss);
+        }
+        let all: Vec<_> = leftovers.iter().map(|it| &*it.path).collect();
+        let erased = if knows_changes && all.len() > 1 {
+            format!(
+                ". --allow-data-loss erases all of these: {}",
+                all.join(", ")
+            )
+        } else {
+            String::new()
+        };
         let would_miss_steps =
             |it: &&Leftover| chain.is_some_and(|chain| chain.begins_empty.contains(&it.table));
         if let Some(Leftover { table, .. }) = leftovers.iter().find(would_miss_steps)
             && (options.keep_old_values || !options.allow_data_loss)
         {
+            let keep = if knows_changes {
+                ". To keep the rows, first deploy a commit that has the table, and no pending step that fills or changes it"
+            } else {
+                ""
+            };
             return Ok(Err(format!(
                 "the table {table} still has rows from before it was removed or rolled back, and steps make its rows anew. \
-                 Erase the old ones with --allow-data-loss and without --keep-old-values, or choose another name"
+                 Erase the old ones with --allow-data-loss and without --keep-old-values, or choose another name{keep}{erased}"
             )));
         }
         let tables = old.tables.iter().map(|table| table.name.clone());
@@ -127,7 +155,7 @@ impl Plugins<'_> {
             {
                 return Ok(Err(format!(
                     "{place} was removed, and what version {version} has stored in it would come back, even if it was secret. \
-                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values"
+                     Choose another name, or erase the old values with --allow-data-loss, or take them over with --keep-old-values{erased}"
                 )));
             }
             rewritten.extend(leftovers.into_iter().map(|leftover| leftover.table));

@@ -90,7 +90,7 @@ impl Plugin {
     /// Whether no step changes a row on the way from another version to this one.
     pub(crate) fn needs_no_step_after(&self, other: &Self) -> bool {
         self.has_steps_of(other)
-            || chains::chain_between(other, self).is_some_and(|it| it.is_idle())
+            || chains::chain_between(other, self, false).is_some_and(|it| it.is_idle())
     }
 
     /// Whether it has an index that another version does not maintain.

@@ -4,7 +4,7 @@
 use hostd_protocol::cluster_version::VERSION_WIPES;
 use hostd_protocol::migration::MigrationReport;
 use hostd_schema::steps::Work;
-use hostd_schema::{Ledger, Wipes, table_prefix};
+use hostd_schema::{Ledger, Obstacles, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
 use super::Migrator;
@@ -40,7 +40,11 @@ impl Migrator<'_> {
         }
         let can_wipe = self.cx.cluster_version >= VERSION_WIPES && transition.from.is_some();
         let wipes = can_wipe.then(Wipes::default);
-        let ledger = Ledger { report, wipes };
+        let ledger = Ledger {
+            report,
+            wipes,
+            ..Ledger::default()
+        };
         self.put_report(
             id,
             Some(&ledger).filter(|_| moving.row.phase != Phase::Indexes),
@@ -51,6 +55,22 @@ impl Migrator<'_> {
         let mut writes = Writes::new();
         migrations::set_report(self.cx.layers, id, ledger, &mut writes)?;
         self.cx.write(writes)
+    }
+
+    /// Keeps duplicates for the end of the migration.
+    pub(super) fn note_duplicates(&mut self, id: u32, found: Vec<String>) -> Result<(), Fault> {
+        if found.is_empty() {
+            return Ok(());
+        }
+        let mut ledger = migrations::report(self.cx.layers, id)?.unwrap_or_default();
+        ledger.obstacles.duplicates.extend(found);
+        self.put_report(id, Some(&ledger))
+    }
+
+    /// What a plugin's migration has met so far.
+    pub(super) fn obstacles(&self, id: u32) -> Result<Obstacles, Fault> {
+        let ledger = migrations::report(self.cx.layers, id)?;
+        Ok(ledger.map(|it| it.obstacles).unwrap_or_default())
     }
 
     /// Counts what a step of a migration as a whole writes, each row against the old one with its key. Adds the report to
@@ -113,16 +133,20 @@ impl Migrator<'_> {
             None => moving.plugin.language().drops(places),
         };
         // A rollback has checked each value already, by making it again.
-        let is_checked =
-            moving.is_reverse() && ledger.report.tables.values().all(|it| it.rows.lost == 0);
+        let is_checked = moving.chain.as_ref().is_some_and(|it| it.is_guarded())
+            || (moving.is_reverse() && ledger.report.tables.values().all(|it| it.rows.lost == 0));
         let rename = || {
             transition
                 .incomplete_rename(&ledger, declaration)
                 .filter(|_| accounting.options.check_renames)
         };
+        let refusal = || transition.refusal(&ledger, declaration).or_else(rename);
         if !accounting.options.allow_data_loss
-            && !is_checked
-            && let Some(reason) = transition.refusal(&ledger, declaration).or_else(rename)
+            && let Some(reason) = if is_checked {
+                ledger.obstacles.list_losses()
+            } else {
+                refusal()
+            }
         {
             return Err(reason.into());
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cause::MigrationFailure;
-use hostd_protocol::cluster_version::VERSION_TURNS;
+use hostd_protocol::cluster_version::{VERSION_LISTED_DUPLICATES, VERSION_TURNS};
 use hostd_protocol::{Access, Rejection};
 use hostd_schema::{Language, Ledger, Table, Transition};
 use hostd_store::{Key, Layers, Value, Writes, space_prefix};
@@ -30,13 +30,15 @@ pub(crate) struct Converter<'a, 'm> {
     pub(super) installed: &'a Installed,
     pub(super) moving: &'a Moving,
     transition: Transition<'a>,
-    ledger: Ledger,
+    pub(super) ledger: Ledger,
     /// What the new version's code has used.
     fuel: u64,
     /// The changes of the new key spaces.
     pub(super) writes: Writes,
     /// Whether it serves a dry run over days. That converts a row at different times, and the writes of many calls at once.
     pub(crate) is_shadow: bool,
+    /// Whether a duplicate is noted, and fails the migration only at its end.
+    lists_duplicates: bool,
 }
 
 impl<'a, 'm> Converter<'a, 'm> {
@@ -54,6 +56,7 @@ impl<'a, 'm> Converter<'a, 'm> {
             moving,
             fuel: 0,
             is_shadow: false,
+            lists_duplicates: false,
             writes: Writes::new(),
         })
     }
@@ -67,6 +70,7 @@ impl<'a, 'm> Converter<'a, 'm> {
         if self.migrator.cx.cluster_version >= VERSION_TURNS {
             fuel_max = fuel_max.min(TURN_FUEL);
         }
+        self.lists_duplicates = self.migrator.cx.cluster_version >= VERSION_LISTED_DUPLICATES;
         let (mut passed, mut probed) = (0, None);
         for old in rows {
             passed += 1;
@@ -83,7 +87,7 @@ impl<'a, 'm> Converter<'a, 'm> {
                     return Err(self.not_repeatable(&old.0));
                 }
             }
-            self.add(new)?;
+            self.add(new, Some(&old.0))?;
             if self.fuel >= fuel_max {
                 break;
             }
@@ -99,6 +103,11 @@ impl<'a, 'm> Converter<'a, 'm> {
         // Added last, because a row can get the key that another row of this command has had.
         let mut added = Vec::new();
         let chain = self.moving.chain.as_ref();
+        // The guard may have subtracted the row that was there, so each such write counts as a loss.
+        let own = writes.keys().filter_map(|key| self.installed.own_key(key));
+        for table in own.filter_map(|it| chain?.remade_table(it.1)) {
+            self.ledger.obstacles.count_loss(table, 1, None);
+        }
         let dependents = chain.map(|it| self.dependents(it, writes)).transpose()?;
         let dependents = dependents.unwrap_or_default();
         for key in self.affected_by(writes).union(&dependents) {
@@ -158,7 +167,7 @@ impl<'a, 'm> Converter<'a, 'm> {
                 return Err(MigrationFailure::OutOfFuel(reason).to_string().into());
             }
         }
-        self.add(added)?;
+        self.add(added, None)?;
         let entries = self
             .migrator
             .new_entries(self.installed, self.moving, writes)?;
@@ -197,14 +206,20 @@ impl<'a, 'm> Converter<'a, 'm> {
     }
 
     /// The writes, with their index entries and the report.
-    pub(super) fn finish(self) -> Result<Writes, Halt> {
+    pub(super) fn finish(mut self) -> Result<Writes, Halt> {
         let mut writes = self.writes;
         if !self.moving.row.patches() {
-            writes = self
+            let entries = self
                 .migrator
-                .with_entries(self.installed, self.moving, writes)?;
+                .all_entries(self.installed, self.moving, &writes)?;
+            writes.extend(if self.lists_duplicates {
+                self.ledger.obstacles.duplicates.extend(entries.duplicates);
+                entries.writes
+            } else {
+                entries.without_duplicates()?
+            });
         }
-        if self.moving.row.accounting.is_some() {
+        if self.moving.row.accounting.is_some() || !self.ledger.obstacles.duplicates.is_empty() {
             let layers = &self.migrator.cx.layers;
             migrations::set_report(layers, self.installed.id, Some(&self.ledger), &mut writes)?;
         }
@@ -406,7 +421,7 @@ impl<'a, 'm> Converter<'a, 'm> {
     }
 
     /// Adds converted rows to the writes. One must not take the place of another, which would be lost.
-    fn add(&mut self, rows: Vec<Pair>) -> Result<(), Halt> {
+    fn add(&mut self, rows: Vec<Pair>, old_key: Option<&[u8]>) -> Result<(), Halt> {
         let schema = self.transition.new;
         for (key, value) in rows {
             if self.must_be_new(&key) && self.layers().get_with(&self.writes, &key)?.is_some() {
@@ -414,7 +429,13 @@ impl<'a, 'm> Converter<'a, 'm> {
                     Some((table, primary)) => indexes::row_name(schema, table, primary),
                     None => own_part(&key).escape_ascii().to_string(),
                 };
-                return Err(format!("the migration gives two rows the key {name}").into());
+                let problem = format!("the migration gives two rows the key {name}");
+                let Some(old_key) = old_key.filter(|_| self.lists_duplicates) else {
+                    return Err(problem.into());
+                };
+                let listed = format!("{problem} ({})", self.place(old_key));
+                self.ledger.obstacles.duplicates.push(listed);
+                continue;
             }
             self.writes.insert(key, Some(value));
         }

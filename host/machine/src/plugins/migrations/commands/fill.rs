@@ -3,11 +3,12 @@
 //! Filling is a migration that stays in its key space. The running version does not know the new indexes, so it cannot see
 //! half of one, and the host adds their entries to its writes.
 
+use hostd_protocol::cluster_version::VERSION_LISTED_DUPLICATES;
 use hostd_store::{Key, Writes, space_prefix};
 
 use super::{Migrator, is_last_step, rows_after};
 use crate::Fault;
-use crate::data::tables::indexes::{self, Indexes};
+use crate::data::tables::indexes::{self, Entries, Indexes};
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::halt::Halt;
 use crate::plugins::migrations::{Moving, Phase};
@@ -59,6 +60,12 @@ impl Migrator<'_> {
             bounds,
             &rows.collect(),
         )??;
+        let entries = if self.cx.cluster_version >= VERSION_LISTED_DUPLICATES {
+            self.note_duplicates(installed.id, entries.duplicates)?;
+            entries.writes
+        } else {
+            entries.without_duplicates()?
+        };
         self.write_new(installed, moving, entries)?;
         if is_end {
             (next.row.others.database, next.row.passed) = (database + 1, None);
@@ -83,21 +90,26 @@ impl Migrator<'_> {
         writes: &Writes,
     ) -> Result<Writes, Halt> {
         match self.filling(installed, moving)? {
-            Some(new) => self.entries_in(&new, installed, moving, writes),
+            Some(new) => Ok(self
+                .entries_in(&new, installed, moving, writes)?
+                .without_duplicates()?),
             None => Ok(Writes::new()),
         }
     }
 
-    /// Adds the entries of all indexes to the rows that a migration writes to its new key spaces.
-    pub(super) fn with_entries(
+    /// The entries of all indexes for the rows that a migration writes to its new key spaces.
+    pub(super) fn all_entries(
         &self,
         installed: &Installed,
         moving: &Moving,
-        mut writes: Writes,
-    ) -> Result<Writes, Halt> {
-        let all = Indexes::of(moving.plugin.schema());
-        writes.extend(self.entries_in(&all, installed, moving, &writes)?);
-        Ok(writes)
+        writes: &Writes,
+    ) -> Result<Entries, Halt> {
+        self.entries_in(
+            &Indexes::of(moving.plugin.schema()),
+            installed,
+            moving,
+            writes,
+        )
     }
 
     fn entries_in(
@@ -106,19 +118,21 @@ impl Migrator<'_> {
         installed: &Installed,
         moving: &Moving,
         writes: &Writes,
-    ) -> Result<Writes, Halt> {
-        let mut all = Writes::new();
+    ) -> Result<Entries, Halt> {
+        let mut all = Entries::default();
         let new = moving
             .row
             .spaces()
             .filter(|_| moving.row.phase != Phase::Indexes);
         for space in new.chain(installed.record.spaces()) {
             let bounds = (space, installed.limits.key_bytes_max);
-            all.extend(indexes.entries(
+            let entries = indexes.entries_and_duplicates(
                 (self.cx.layers, moving.plugin.layouts()),
                 bounds,
                 writes,
-            )??);
+            )??;
+            all.writes.extend(entries.writes);
+            all.duplicates.extend(entries.duplicates);
         }
         Ok(all)
     }

@@ -16,6 +16,9 @@ impl Migrator<'_> {
         installed: &Installed,
         mut moving: Moving,
     ) -> Result<(), Halt> {
+        if let Some(reason) = self.obstacles(installed.id)?.list_duplicates() {
+            return Err(reason.into());
+        }
         if !self.check_references(installed, &mut moving)?? {
             self.put_migration(installed.id, moving);
             return Ok(());

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::cause::MigrationFailure;
-use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
+use hostd_protocol::cluster_version::{VERSION_LISTED_DUPLICATES, VERSION_TABLE_SPACES};
 use hostd_protocol::{Access, FailedMigration, Outcome, Rejection, RejectionCode, Reply, hex};
 use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
@@ -260,7 +260,12 @@ impl<'a> Migrator<'a> {
             _ if moving.row.is_filling() => self.fill_some(&installed, &moving),
             _ => self.pass_keys(&installed, moving),
         };
-        self.fail_if_halted(id, stepped)
+        self.fail_if_halted(id, stepped)?;
+        let obstacles = self.obstacles(id)?;
+        match obstacles.list_duplicates().filter(|_| obstacles.is_full()) {
+            Some(reason) => self.fail_migration(id, reason),
+            None => Ok(()),
+        }
     }
 
     fn fail_if_halted(&mut self, id: u32, stepped: Result<(), Halt>) -> Result<(), Fault> {
@@ -279,7 +284,12 @@ impl<'a> Migrator<'a> {
             Halt::Restart(Restart::Dependents) if restarts < RESTARTS_MAX => {
                 self.restart(&installed, |it| it.restarts += 1)
             }
-            _ => self.fail_migration(id, halt.into_reason()?),
+            _ => {
+                // After a duplicate, other failures may only be its consequences.
+                let (reason, duplicates) =
+                    (halt.into_reason()?, self.obstacles(id)?.list_duplicates());
+                self.fail_migration(id, duplicates.unwrap_or(reason))
+            }
         }
     }
 
@@ -425,7 +435,13 @@ impl<'a> Migrator<'a> {
             return Err(Halt::Restart(Restart::Copy));
         }
         self.settle(installed, &moving)?;
-        let mut patch = patch::writes(self.cx.layers, installed, &moving)??;
+        let mut patch = match patch::writes(self.cx.layers, installed, &moving)? {
+            // A patch names only its first duplicate, and a copy lists them.
+            Err(_) if self.cx.cluster_version >= VERSION_LISTED_DUPLICATES => {
+                return Err(Halt::Restart(Restart::Copy));
+            }
+            patch => patch?,
+        };
         // Only now, so that the report is complete, and a loss is named before what it breaks.
         if let Some(reason) = failure {
             return Err(reason.into());

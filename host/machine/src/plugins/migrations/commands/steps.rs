@@ -28,6 +28,15 @@ const DEPENDENTS_MAX: usize = 1_000;
 /// The name of a table, and one of its rows in typed JSON.
 type JsonRow = (String, serde_json::Value);
 
+fn hash_of(key: &[u8]) -> i64 {
+    let mut hash = [0; 8];
+    blake3::Hasher::new()
+        .update(key)
+        .finalize_xof()
+        .fill(&mut hash);
+    i64::from_le_bytes(hash)
+}
+
 /// What one row's conversion may use.
 struct Lent<'c, 'a, 'm> {
     converter: &'c mut Converter<'a, 'm>,
@@ -106,6 +115,29 @@ impl Converter<'_, '_> {
                 Halt::Failed(reason) => format!("{reason} ({})", self.place(&old.0)).into(),
                 other => other,
             })?;
+        if chain.is_guarded() && sign != 0 && !accounting.options.allow_data_loss {
+            let own = converted.own.as_ref().map(|it| (&it.0[..], &it.1[..]));
+            let mut lent = Lent {
+                converter: self,
+                database,
+                key: &old.0,
+                pending,
+            };
+            let again = own
+                .map(|it| chain.made_again(Some(it), &mut lent))
+                .transpose()?;
+            let row = (!converted.losses.is_empty()).then(|| self.place(&old.0));
+            let obstacles = &mut self.ledger.obstacles;
+            for place in &converted.losses {
+                obstacles.count_loss(place, sign, row.as_deref());
+            }
+            for (table, key) in again.iter().flatten() {
+                obstacles.count_remade(table, hash_of(key), -sign);
+            }
+            if let Some(table) = chain.remade_table(&old.0) {
+                obstacles.count_remade(table, hash_of(&old.0), sign);
+            }
+        }
         let pair = |(key, value): (Vec<u8>, Vec<u8>)| -> Pair { (key.into(), value.into()) };
         let own: Vec<_> = converted.own.into_iter().map(pair).collect();
         let mut new: Vec<_> = converted.filled.into_iter().map(pair).collect();
@@ -192,10 +224,19 @@ impl Migrator<'_> {
     /// Adds the seed rows whose keys are free, once all rows are converted.
     pub(super) fn add_seeds(&mut self, installed: &Installed, moving: &Moving) -> Result<(), Halt> {
         let both = moving.chain.as_ref().zip(moving.row.accounting.as_ref());
-        let Some((chain, accounting)) = both.filter(|it| it.0.has_seeds()) else {
+        let Some((chain, accounting)) = both.filter(|it| it.0.has_seeds() || it.0.is_guarded())
+        else {
             return Ok(());
         };
         let mut converter = Converter::new(self, installed, moving)?;
+        let pending = Writes::new();
+        let again = chain.made_again(None, &mut Lent::without_row(&mut converter, &pending))?;
+        for (table, key) in again {
+            converter
+                .ledger
+                .obstacles
+                .count_remade(&table, hash_of(&key), -1);
+        }
         for pair in converter.seed_rows(chain)? {
             let key = in_space(moving.row.space, &pair.0);
             let stored = in_space(installed.databases[0].space_of(&pair.0), &pair.0);

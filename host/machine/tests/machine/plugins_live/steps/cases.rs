@@ -292,7 +292,7 @@ fn the_way_back_is_checked_on_each_row() {
     books.put("a", [account(3, 550)]);
     let refusal = books.deploy_with(&one, rollback()).unwrap_err();
     assert!(
-        refusal.contains("cannot keep what a.v has now") && refusal.contains("a/3"),
+        refusal.contains("a.v in 1 row") && refusal.contains("a/3"),
         "{refusal}"
     );
     books.deploy_with(&one, losing(rollback())).unwrap();
@@ -515,7 +515,7 @@ fn a_rollback_loses_looked_up_values_only_if_they_cannot_be_looked_up_again() {
     books.deploy(&two).unwrap();
     books.put("o", [json!({"id": 1, "of": 1, "c0": "6"})]);
     let reason = books.deploy_with(&one, rollback()).unwrap_err();
-    assert!(reason.contains("cannot keep what o.c0 has now"), "{reason}");
+    assert!(reason.contains("o.c0 in 1 row"), "{reason}");
 }
 
 #[test]
@@ -573,4 +573,88 @@ fn a_rollback_keeps_a_field_that_was_deployed_before_a_step_recorded_it() {
     assert_eq!(books.rows("t"), [json!({"id": 1, "remark": "5"})]);
     books.deploy_with(&one, rollback()).unwrap();
     assert_eq!(books.rows("t"), [row]);
+}
+
+#[test]
+fn a_rollback_counts_the_values_of_a_new_field_and_the_next_deploy_finds_them() {
+    let old = first(&[table("a", &[])]);
+    let mut new = old.clone();
+    (new.number, new.tables) = (
+        2,
+        vec![table("a", &[member("v", json!({"option": "i64"}))])],
+    );
+    let mut books = Books::new(&old);
+    books.deploy(&new).unwrap();
+    let rows = [
+        json!({"id": 1}),
+        json!({"id": 2, "v": "5"}),
+        json!({"id": 3, "v": "6"}),
+    ];
+    books.put("a", rows.clone());
+    let refusal = books.deploy_with(&old, rollback()).unwrap_err();
+    assert!(
+        refusal.contains("a.v in 2 rows (at the row a/2)"),
+        "{refusal}"
+    );
+    books.deploy_with(&old, losing(rollback())).unwrap();
+    new.number = 3;
+    books.deploy(&new).unwrap();
+    assert_eq!(books.rows("a"), rows);
+}
+
+#[test]
+fn a_step_that_makes_duplicates_lists_them() {
+    let mut accounts = table("a", &[member("v", json!({"option": "i64"}))]);
+    accounts["indexes"] = json!([{"name": "by_v", "fields": ["v"], "unique": true}]);
+    let old = first(std::slice::from_ref(&accounts));
+    let mut books = Books::new(&old);
+    books.put(
+        "a",
+        (1..=2_500).map(|id| json!({"id": id, "v": id.to_string()})),
+    );
+    let merging = "(i64.sub V (i64.extend_i32_u (i64.eqz (i64.rem_u V (i64.const 800)))))";
+    let new = then(&old, &[accounts], &[json!({"table": "a", "convert": true})]);
+    let refusal = books.deploy(&computing(new, "up", merging)).unwrap_err();
+    for id in [800, 1_600, 2_400] {
+        assert!(
+            refusal.contains(&format!("a/{} and a/{id}", id - 1)),
+            "{refusal}"
+        );
+    }
+}
+
+#[test]
+fn a_rollback_counts_the_rows_of_a_new_table_that_has_an_old_name() {
+    let one = first(&[table("a", &[])]);
+    let tables = [table("b", &[]), table("a", &[])];
+    let two = then(
+        &one,
+        &tables[..1],
+        &[json!({"table": "b", "renamed_from": "a"})],
+    );
+    let three = then(&two, &tables, &[create(&tables[1])]);
+    let mut books = Books::new(&one);
+    books.put("a", [json!({"id": 1})]);
+    books.deploy(&three).unwrap();
+    books.put("a", [json!({"id": 2})]);
+    let refusal = books.deploy_with(&one, rollback()).unwrap_err();
+    assert!(refusal.contains("1 row of a"), "{refusal}");
+    books.deploy_with(&one, losing(rollback())).unwrap();
+    assert_eq!(books.rows("a"), [json!({"id": 1})]);
+}
+
+#[test]
+fn a_rollback_to_a_later_version_needs_consent_to_what_its_steps_delete() {
+    let value = [member("v", json!({"option": "i64"}))];
+    let one = first(&[table("a", &value)]);
+    let step = json!({"table": "a", "before": value, "after": [], "drops": ["v"]});
+    let two = then(&one, &[table("a", &[])], &[step]);
+    let mut books = Books::new(&one);
+    books.put("a", [account(1, 5)]);
+    let refusal = books.deploy_with(&two, rollback()).unwrap_err();
+    assert!(
+        refusal.contains("delete values of table a, field v"),
+        "{refusal}"
+    );
+    books.deploy_with(&two, losing(rollback())).unwrap();
 }

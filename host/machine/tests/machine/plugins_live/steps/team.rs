@@ -1,9 +1,10 @@
 //! A team writes steps on several branches, and deploys them to two clusters in any order. It follows the advice of each refusal.
 //! After each deploy the rows equal a model's, and after each refusal nothing has changed.
+//! No deploy loses a value, and a rollback does so only with consent, after it has counted the loss.
 
 use std::collections::BTreeMap;
 
-use books::{Change, Kind, Model, PRIMES, Project};
+use books::{Change, Kind, Model, PRIMES, Project, Write};
 use hostd_protocol::PluginChange;
 use hostd_protocol::migration::UpgradeOptions;
 use rand_xoshiro::Xoshiro256PlusPlus;
@@ -13,7 +14,7 @@ use super::super::accounting::cancel;
 use super::super::cluster::change;
 use super::{Books, losing, rollback};
 
-const KINDS: [Kind; 10] = [
+const KINDS: [Kind; 14] = [
     Kind::Scale,
     Kind::Scale,
     Kind::ScaleForGood,
@@ -23,7 +24,11 @@ const KINDS: [Kind; 10] = [
     Kind::LookUp,
     Kind::LookUp,
     Kind::Fill,
+    Kind::Fill,
     Kind::Seed,
+    Kind::Table,
+    Kind::Table,
+    Kind::Field,
 ];
 
 pub(super) struct Dice(Xoshiro256PlusPlus);
@@ -55,7 +60,10 @@ impl Site {
     }
 
     fn write(&mut self, dice: &mut Dice) {
-        let write = self.model.choose(dice.0.next_u64());
+        self.apply(self.model.choose(dice.0.next_u64()));
+    }
+
+    fn apply(&mut self, write: Write) {
         let arguments = self.model.arguments(&self.books.running, write);
         self.books.write(arguments).unwrap();
         self.model.write(write);
@@ -79,6 +87,28 @@ impl Site {
         let ran = self.books.view().plugins().steps("books").unwrap();
         let names = self.model.project.0.iter().map(|it| it.name());
         assert!(ran.into_iter().skip(1).map(|it| it.name).eq(names));
+    }
+
+    /// The beginning of each count with which a rollback to a commit must stop.
+    fn losses(&self, project: &Project) -> Vec<String> {
+        let undone = self
+            .model
+            .project
+            .0
+            .iter()
+            .enumerate()
+            .skip(project.0.len());
+        let losses = undone.map(|(at, change)| match change.kind {
+            Kind::Field => (self.model.notes(change.id).len(), change),
+            Kind::Fill => (self.model.unlike_fill(at), change),
+            _ => (0, change),
+        });
+        let count = |(rows, change): (usize, &Change)| match (change.kind, rows) {
+            (Kind::Field, _) => format!("o.c{} in {rows} row", change.id),
+            (_, 1) => format!("1 row of l{}", change.id),
+            _ => format!("{rows} rows of l{}", change.id),
+        };
+        losses.filter(|it| it.0 > 0).map(count).collect()
     }
 
     /// Activates a commit while writes go on, the node restarts, and sometimes somebody cancels.
@@ -112,6 +142,9 @@ impl Site {
                 "{project:?} has taken over after {:?}",
                 self.model.project
             );
+            if options.reverts && !options.allow_data_loss {
+                assert_eq!(self.losses(project), [""; 0], "{:?}", self.model.project);
+            }
             self.model.switch(project);
         }
         self.compare();
@@ -178,7 +211,11 @@ impl Team {
             10 => _ = self.roll_back(site, counts),
             _ => self.deploy(site, branch, counts),
         }
-        self.sites[site].write(&mut self.dice);
+        let site = &mut self.sites[site];
+        site.write(&mut self.dice);
+        if let Some(write) = site.model.choose_new(self.dice.0.next_u64()) {
+            site.apply(write);
+        }
     }
 
     /// Files sort by the time at which they were written.
@@ -193,7 +230,7 @@ impl Team {
     }
 
     fn deploy(&mut self, site: usize, branch: usize, counts: &mut Counts) {
-        let (mut options, mut count) = (UpgradeOptions::default(), self.branches[branch].0.len());
+        let (options, mut count) = (UpgradeOptions::default(), self.branches[branch].0.len());
         for _ in 0..60 {
             let project = Project(self.branches[branch].0[..count].to_vec());
             let at = &mut self.sites[site];
@@ -229,9 +266,6 @@ impl Team {
                     .one(change(PluginChange::Limit { plugin, values }))
                     .unwrap();
                 "more fuel"
-            } else if refusal.contains("--allow-data-loss") && !options.allow_data_loss {
-                options = losing(options);
-                "allow"
             } else if refusal.contains("and the project lacks it") {
                 if self.dice.below(2) == 0 && self.roll_back(site, counts) {
                     continue;
@@ -268,14 +302,23 @@ impl Team {
         };
         let undone = site.model.project.0[project.0.len()..].to_vec();
         let mut result = site.activate(&mut self.dice, (&project, number), rollback());
-        if result
-            .as_ref()
-            .is_err_and(|it| it.contains("--allow-data-loss"))
-        {
+        if let Some(reason) = result.as_ref().err().filter(|it| it.contains("would lose")) {
+            let losses = site.losses(&project);
             assert!(
-                undone.iter().any(|it| it.kind == Kind::LookUp),
-                "{result:?}"
+                !losses.is_empty() || undone.iter().any(|it| it.kind == Kind::LookUp),
+                "{reason}"
             );
+            assert!(
+                losses.iter().all(|it| reason.contains(it)),
+                "{reason}\n{losses:?}"
+            );
+            *counts.entry("loss").or_default() += usize::from(!losses.is_empty());
+            // Which values of a field outlast a rollback depends on the rows that are written again.
+            for change in undone.iter().filter(|it| it.kind == Kind::Field) {
+                for (id, of) in site.model.notes(change.id) {
+                    site.apply(Write::Order(id, of));
+                }
+            }
             result = site.activate(&mut self.dice, (&project, number), losing(rollback()));
         }
         let is_final = undone.iter().any(|it| it.kind == Kind::ScaleForGood);
@@ -299,7 +342,7 @@ impl Team {
 #[test]
 fn each_step_of_a_team_runs_exactly_once() {
     let mut counts = Counts::new();
-    let seeds = std::env::var("HOSTD_TEAMS").map_or(8, |it| it.parse().unwrap());
+    let seeds = std::env::var("HOSTD_TEAMS").map_or(12, |it| it.parse().unwrap());
     for seed in 0..seeds {
         println!("seed {seed}");
         let mut team = Team::new(seed);
@@ -319,6 +362,7 @@ fn each_step_of_a_team_runs_exactly_once() {
         "renumber",
         "rollback",
         "no way back",
+        "loss",
         "restore",
     ] {
         assert!(counts.get(kind) > Some(&0), "{kind}: {counts:?}");
