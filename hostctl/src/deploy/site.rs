@@ -213,6 +213,10 @@ impl Folder {
         {
             let entry = entry.map_err(|error| unreadable(directory, &error))?;
             let (name, found) = (entry.file_name(), entry.path());
+            // It has the manifest, which is no mistake.
+            if name == ".vite" {
+                continue;
+            }
             if is_hidden(name.as_encoded_bytes()) {
                 output::warn(&format!(
                     "{} is left out: it is hidden, or an editor's backup",

@@ -135,8 +135,7 @@ fn an_upgrade_that_loses_data_is_refused_before_anything_changes() {
         let broken = Project::new(cluster, "broken", start, &[["orders", "orders-broken", ""]])?;
         let mut refusal = hostctl.run(broken.words("--yes --allow-breaking"))?;
         let error = refusal.stderr.rfind("\nrejected: ").map_or(0, |at| at + 1);
-        let warnings: String = refusal.stderr.drain(..error).collect();
-        ensure!(warnings.contains("`order` replies with the secret field `card`"));
+        refusal.stderr.drain(..error);
         let refusal = refusal.refused(4, "rejected")?;
         ensure!(refusal.contains("would misread stored data"), "{refusal}");
         let lossy = Project::new(

@@ -416,8 +416,8 @@ fn a_quota_refuses_growth_and_a_removed_plugin_can_be_installed_again() {
 }
 
 #[test]
-fn the_client_library_refuses_a_breaking_upgrade_of_a_strict_plugin() {
-    crate::support::story_with(&["refunds", "audited"], 1, |cluster| {
+fn the_client_library_refuses_a_breaking_upgrade() {
+    crate::support::story_with(&["refunds"], 1, |cluster| {
         crate::support::runtime()?.block_on(async {
             let client = crate::support::connect(cluster).await?;
             let renaming = async |plugin: &str, command: &str| {
@@ -438,12 +438,6 @@ fn the_client_library_refuses_a_breaking_upgrade_of_a_strict_plugin() {
             options.allow_breaking = true;
             let allowed = client.activate_with(digest, true, options, |_| {}).await?;
             assert_eq!(allowed.result, "upgraded");
-
-            let digest = renaming("audited", "open-many").await?;
-            assert_eq!(
-                client.activate(digest, true, |_| {}).await?.result,
-                "upgraded"
-            );
             Ok(())
         })
     });

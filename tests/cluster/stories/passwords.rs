@@ -250,15 +250,7 @@ fn an_imported_hash_is_replaced_at_the_next_login() {
 
         // An export leaves the hashes out, so it cannot replace the table.
         hostctl.ok(["table", "export", "passwords", "users", "--to", &file])?;
-        let replace = [
-            "table",
-            "import",
-            "passwords",
-            "users",
-            &file,
-            "--replace",
-            "--yes",
-        ];
+        let replace = ["table", "import", "passwords", "users", &file, "--replace"];
         let refusal = hostctl.run(replace)?.stderr;
         ensure!(refusal.contains("export with --secrets"), "{refusal}");
         ensure!(stored()? == replaced);

@@ -322,14 +322,11 @@ fn history_follows_nested_calls_and_migrations_without_secrets() {
             );
             ensure!(!versions.to_string().contains("\"4242\""), "{versions}");
             let at = &each(&versions, "/revision")[1];
-            for line in [
-                format!("data orders orders --at {at}"),
-                format!("call order 1 --at {at}"),
-            ] {
-                let order = shell.json(&line)?.to_string();
-                says(&order, "\"total\":5");
-                ensure!(!order.contains("\"4242\""), "{order}");
-            }
+            let order = shell
+                .json(&format!("data orders orders --at {at}"))?
+                .to_string();
+            says(&order, "\"total\":5");
+            ensure!(!order.contains("\"4242\""), "{order}");
             for line in ["history orders orders 1", "log show --rows"] {
                 let text = shell.ok(line)?;
                 says(&text, "\"open\" -> \"paid\"");

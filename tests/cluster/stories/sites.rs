@@ -145,7 +145,7 @@ fn every_node_serves_the_deployed_pages_and_old_pages_find_their_files() {
         }
         let printed = deploy(cluster, &project)?;
         ensure!(
-            printed.contains("+ site web: 9 files") && printed.matches("is left out").count() == 6,
+            printed.contains("+ site web: 10 files") && printed.matches("is left out").count() == 6,
             "{printed}"
         );
         let built = project.join("plugin.wasm");

@@ -261,14 +261,6 @@ impl History {
             }
             Standing::Pending(first) => {
                 let last = writers::last_schema(layers, catalogue, record)?;
-                if way == Way::BackGuarded
-                    && running.is_none()
-                    && next.schema().lacks_fields_of(&last)
-                {
-                    let change = "lacks fields of the version that ran last, whose values only a plugin that runs can check";
-                    let advice = "start that version with `hostctl plugin rollback`, and then go further back";
-                    findings.push(finding(Severity::Misreads, "the version", change, advice));
-                }
                 if history.steps.is_empty() {
                     findings.extend(late_start(&last, next));
                 }

@@ -108,12 +108,9 @@ fn a_login_works_on_every_node_and_a_logout_ends_it_on_all() {
         for (number, node) in nodes.iter().enumerate() {
             let (token, next) = (enter(node, "42")?, &nodes[(number + 1) % 3]);
             for scheme in ["Bearer", "Token"] {
-                let answer = send(
-                    next,
-                    &format!("{scheme} {token}"),
-                    "GET",
-                    "/me?login-token=x",
-                )?;
+                let get = |path| send(next, &format!("{scheme} {token}"), "GET", path);
+                ensure!(get("/me?login-token=x")?.status == 400);
+                let answer = get("/me")?;
                 ensure!(
                     answer.json()? == format!("42 author {token}"),
                     "{}",

@@ -13,7 +13,6 @@ use hostd_protocol::cluster_version::{
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
 use hostd_schema::steps::Chain;
-use hostd_schema::steps::Direction;
 use hostd_schema::{Language, table_prefix};
 use hostd_store::{Table, Writes};
 
@@ -257,18 +256,11 @@ impl<'a> Plugins<'a> {
         if let Some(reason) = schemas::refusal(&plugin, &report) {
             return incompatible(reason);
         }
-        // `--to` can name a later version, whose steps run forward and have no guard.
-        if let Some(chain) = chain.as_ref().filter(|it| !it.is_guarded())
-            && way == Way::BackGuarded
-            && chain.direction == Direction::Up
+        if way == Way::BackGuarded
             && !options.allow_data_loss
-            && let Some(place) = chain.first_drop()
+            && let Some(loss) = self.unguarded_loss(&record, &plugin, chain.as_deref())?
         {
-            let message = format!(
-                "the rollback would run steps again that delete values of {place}, also those written since. Save them with \
-                 `hostctl table export` and roll back with --allow-data-loss"
-            );
-            return refuse(RejectionCode::Rejected("removed_values".into()), message);
+            return refuse(RejectionCode::Rejected("removed_values".into()), loss);
         }
         let mut takeover = Takeover {
             next: &plugin,

@@ -62,6 +62,30 @@ impl Plugins<'_> {
         History::review((self.cx.layers, self.catalogue), record, next, way)
     }
 
+    /// What a rollback could lose on a way that no guard checks.
+    pub(super) fn unguarded_loss(
+        &self,
+        record: &Record,
+        next: &Plugin,
+        chain: Option<&Chain>,
+    ) -> Result<Option<String>, Fault> {
+        // `--to` can name a later version, whose steps run forward.
+        let forward = chain.filter(|it| it.direction == Direction::Up);
+        if let Some(place) = forward.and_then(Chain::first_drop) {
+            return Ok(Some(format!(
+                "the rollback would run steps again that delete values of {place}, also those written since. Save them with \
+                 `hostctl table export` and roll back with --allow-data-loss"
+            )));
+        }
+        let last = writers::last_schema(self.cx.layers, self.catalogue, record)?;
+        let is_unchecked = record.active.is_none() && next.schema().lacks_fields_of(&last);
+        Ok(is_unchecked.then(|| {
+            "this version lacks fields of the one that ran last, and only a plugin that runs can count their values. Start it with \
+             `hostctl plugin rollback` without --to, and then go further back"
+                .into()
+        }))
+    }
+
     /// How a migration would run a chain, unless the stored rows need none.
     pub(super) fn plan_steps(
         &self,
