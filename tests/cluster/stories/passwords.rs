@@ -258,7 +258,8 @@ fn an_imported_hash_is_replaced_at_the_next_login() {
         // Guesses at the old hash do not delay the owner of a new one.
         let mut guesses = (0..30).flat_map(|_| log_in(address, "ada@example.com", "a guess"));
         ensure!(guesses.any(|it| it.status == 429));
-        import(BCRYPT)?.ok()?;
+        std::fs::write(&file, format!("id,password\n7,{BCRYPT}\n"))?;
+        hostctl.ok(replace[..5].iter().chain(&["--existing", "update"]))?;
         ensure!(log_in(address, "ada@example.com", "old secret")?.status == 200);
         Ok(())
     });

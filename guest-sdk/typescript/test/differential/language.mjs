@@ -3,7 +3,7 @@
 // About 2 000 of them fit into a plugin.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { test } from "node:test";
@@ -62,7 +62,8 @@ const calls = [
   ),
 ];
 writeFileSync(SCRIPT, calls.map((call) => `> ${call}\n---\n`).join("\n"));
-execFileSync(hostctl, ["plugin", "test", "--bless"], { stdio: "pipe", encoding: "utf8", maxBuffer: Infinity });
+const tested = spawnSync(hostctl, ["plugin", "test", "--bless"], { encoding: "utf8", maxBuffer: Infinity });
+assert.equal(tested.status, 0, tested.stderr);
 const blocks = readFileSync(SCRIPT, "utf8").split(/^> .*\n---\n/m).slice(1);
 rmSync(SCRIPT);
 
@@ -124,7 +125,8 @@ test("a stack has the error's text and the lines of the sources", () => {
 
 test("what depends on the bundle or on the last match fails by name", () => {
   for (const name of Object.keys(modules.refused)) {
-    assert.ok(replyTo(`refused '${name}'`)[0]?.includes(`a plugin has no ${name}: `), `${name}: ${replyTo(`refused '${name}'`)}`);
+    assert.ok(replyTo(`refused '${name}'`)[0]?.includes("trapped"), name);
+    assert.ok(tested.stderr.includes(`a plugin has no ${name}: `), name);
   }
 });
 

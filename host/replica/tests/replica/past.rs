@@ -195,7 +195,7 @@ fn words(change: &RowChange) -> String {
 async fn a_node_and_its_archive_tell_the_same_past() {
     let (cluster, versions) = (
         Cluster::on_threads(),
-        ["orders", "orders-migrated"].map(fixture),
+        ["orders", "orders-migrated"].map(without_secret_replies),
     );
     let mut past = Past::new(&cluster, versions).await;
     let paid = rows_have_all_their_versions(&mut past).await;
@@ -360,6 +360,18 @@ async fn costly_outcomes_are_computed_only_on_request(past: &Past) {
         .unwrap();
     assert_eq!(page.lines[0].logged, line.logged);
     assert!(matches!(page.lines[0].outcome, Some(Ok(_))));
+}
+
+/// A fixture as the SDK of 0.7 could build it: history shows its replies, without secret fields.
+/// hostd ignores the properties of a schema that it does not know.
+fn without_secret_replies(name: &str) -> Vec<u8> {
+    let mut component = fixture(name);
+    for at in 0..component.len() {
+        if component[at..].starts_with(b"strict") || component[at..].starts_with(b"secret_reply") {
+            component[at] = b'S';
+        }
+    }
+    component
 }
 
 fn first_row(at: Target) -> Question {
