@@ -72,12 +72,6 @@
   (call $JS_NewNumber (global.get $context) (f64.convert_i32_u (call $tables.count
     (call $selection (local.get $walk)) (i32.const 0) (i32.const 0) (call $limit (i64.load offset=32 (local.get $walk)))))))
 
-(func (export "native:countRows") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (local $walk i32)
-  (if (i32.eqz (local.tee $walk (call $walk (i64.load (local.get $arguments))))) (then (return (global.get $EXCEPTION))))
-  (i64.extend_i32_u (call $tables.count (call $selection (local.get $walk))
-    (call $narrow-bytes (i32.load offset=8 (local.get $arguments))) (call $limit (i64.load offset=16 (local.get $arguments))))))
-
 ;; Makes an array of the batch that the host has returned. The next position or cursor waits for `native:nextPosition`.
 (func $returned-batch (param $walk i32) (result i64)
   (local $at i32) (local $size i32) (local $first i32) (local $position i64)

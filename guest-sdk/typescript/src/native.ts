@@ -116,7 +116,6 @@ export interface Native {
   pageRows(this: void, walk: object, cursor: Optional, limit: number): object[];
   /** Takes the position or cursor after the batch that was read last, with a character for each byte. It is empty at the end. */
   nextPosition(this: void): string;
-  countRows(this: void, walk: object, position: string, limit: number): number;
   /** See `sum` in wit/relations.wit. */
   sumRows(this: void, walk: object, field: Uint8Array): Uint8Array;
   /** See wit/queries.wit. */

@@ -11,7 +11,7 @@ import { CURSOR, isCursor } from "./cursor";
 import type { Layout, Part } from "./layout";
 import { relations } from "./relations";
 
-const { addCondition, copy, copyQuery, countRows, nextPosition, pageRows, queryRows } = native;
+const { addCondition, copy, copyQuery, nextPosition, pageRows, queryRows } = native;
 
 /** Limits of a field's values. Give at most one of `gt` and `gte`, and one of `lt` and `lte`; `undefined` is no limit. */
 export interface Bounds<T> {
