@@ -289,8 +289,8 @@ fn nan_in_a_row_and_a_secret_in_a_cursor_are_mistakes() {
         {
             let selection = tables.select(table, index, conditions, &[]).unwrap();
             tables.page(selection, &[], &[], 5).unwrap();
-            let mistake = tables.scratch.mistake.take();
-            assert_eq!(mistake.is_some_and(|it| it.contains("`pin`")), is_mistake);
+            let danger = tables.scratch.danger.take();
+            assert_eq!(danger.is_some_and(|it| it.contains("`pin`")), is_mistake);
         }
     });
 }
