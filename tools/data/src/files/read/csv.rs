@@ -238,7 +238,6 @@ fn read_row(header: &Header, record: &Record, rows: &mut Rows<'_>) -> Result<(),
     for (position, ((text, is_quoted), target)) in record.cells().zip(&header.targets).enumerate() {
         let trimmed = text.trim();
         if position == 0
-            && rows.origin != Origin::Export
             && ["total", "totals", "grand total", "sum"]
                 .iter()
                 .any(|it| it.eq_ignore_ascii_case(trimmed))
