@@ -94,13 +94,19 @@ impl Chain {
     /// The first place at which its steps delete rows or values on purpose.
     pub fn first_drop(&self) -> Option<String> {
         let removed = self.findings.iter().find(|it| it.change == REMOVED);
-        let dropping = self
-            .schema
-            .conversions
-            .iter()
-            .find(|it| !it.drops.is_empty());
-        (removed.map(|it| it.place.clone()))
-            .or_else(|| Some(format!("table {}", dropping?.table.as_ref()?)))
+        let mut conversions = self.schema.conversions.iter();
+        let dropping = conversions.find(|it| !it.drops.is_empty());
+        // A step that only removes fields converts nothing, and has no finding.
+        let mut unconverted =
+            (self.old.tables.iter()).filter(|it| self.work_of(&it.name) <= Work::Read);
+        let narrowed = unconverted.find(|table| {
+            let next = self.schema.table(&table.name);
+            next.is_some_and(|it| lacks_fields((&self.old, table), (&self.schema, it)))
+        });
+        let table = dropping
+            .and_then(|it| it.table.as_ref())
+            .or(narrowed.map(|it| &it.name));
+        (removed.map(|it| it.place.clone())).or(table.map(|it| format!("table {it}")))
     }
 
     /// Whether a guard must read the rows that were written in this shape.

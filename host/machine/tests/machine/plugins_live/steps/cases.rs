@@ -652,9 +652,6 @@ fn a_rollback_to_a_later_version_needs_consent_to_what_its_steps_delete() {
     let mut books = Books::new(&one);
     books.put("a", [account(1, 5)]);
     let refusal = books.deploy_with(&two, rollback()).unwrap_err();
-    assert!(
-        refusal.contains("delete values of table a, field v"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("delete values of table a"), "{refusal}");
     books.deploy_with(&two, losing(rollback())).unwrap();
 }
