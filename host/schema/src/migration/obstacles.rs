@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A migration fails at once when it has met so many duplicates. Fixed by the cluster version.
+/// The most duplicates that a migration lists before it stops. All nodes must stop at the same row,
+/// so another number needs a new cluster version.
 const DUPLICATES_MAX: usize = 100;
 
 /// The obstacles of one migration. The state keeps them.

@@ -1,5 +1,5 @@
 //! The guards of secrets, passwords and accounts. They also hold for a component that is not
-//! strict, as older SDKs have built them.
+//! strict, which a cluster's state or log can contain.
 
 use hostd_machine::{Budget, Query, QueryTime};
 use hostd_protocol::cluster_version::VERSION_GUARDS;
