@@ -81,7 +81,6 @@ func TestMistakesAreExplained(t *testing.T) {
 		"invariant i: its table is nil":                    func() { RowInvariant[uint64, order]("i", nil, nil) },
 		"only invariants see pending requests":             func() { Endpoint("e").Pending(nil) },
 		"another handler has this name":                    func() { NewHandler[int]("h"); NewHandler[None]("h") },
-		"Plugin.Migrates: list the schema versions":        func() { MigrateCounter("c", nil); checkMigrations() },
 	})
 }
 

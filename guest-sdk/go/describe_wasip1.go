@@ -19,13 +19,12 @@ func exportDescribe() unsafe.Pointer {
 	if p.Name == "" {
 		codec.Mistake("the plugin has no name", "call hostd.Register in a function init; the function main never runs")
 	}
-	checkMigrations()
 	checkHandlers()
 	checkInvariants()
 	checkOwnership()
 	version := func(version uint32) record { return record{version} }
 	return record{}.text(p.Name).text(p.Version).text(p.Summary).with(record{p.StateVersion}).
-		with(list(p.Reads, version)).with(list(p.Migrates, version)).bool(migratesByKey()).
+		with(list(p.Reads, version)).with(list(nil, version)).bool(false).
 		with(list(declared.commands, describeCommand)).export()
 }
 

@@ -133,34 +133,25 @@ func importHeaders(address, count uint32) []Header {
 	return headers
 }
 
+// exportMigrate is called only for a plugin that lists schema versions from which it migrates.
+//
 //go:wasmexport migrate
-func exportMigrate(from, address, size uint32) unsafe.Pointer {
-	cursor := host.Import(address, size)
+func exportMigrate(_, _, _ uint32) unsafe.Pointer {
 	begin()
-	if declared.migrate == nil {
-		return rejected(Reject("no_migration", "%s cannot migrate state of version %d", declared.plugin.Name, from))
-	}
-	next, err := declared.migrate(&current, from, cursor)
-	host.Settle()
-	if err != nil {
-		return rejected(err)
-	}
-	return accepted(record{}.bool(next != nil).text(codec.String(next)))
+	return rejected(noStepFunction())
 }
 
 //go:wasmexport migrate-key
-func exportMigrateKey(from, key, keySize, value, valueSize uint32) unsafe.Pointer {
-	old := Pair{host.Import(key, keySize), host.Import(value, valueSize)}
-	// Each conversion seeds the generators itself.
+func exportMigrateKey(_, key, keySize, value, valueSize uint32) unsafe.Pointer {
+	position, input := host.Import(key, keySize), host.Import(value, valueSize)
+	// The function seeds the generators itself.
 	beginUnseeded()
-	pairs, err := migrateKey(from, old)
+	rows, err := runStepFunction(position, input)
 	host.Settle()
 	if err != nil {
 		return rejected(err)
 	}
-	return accepted(list(pairs, func(pair Pair) record {
-		return record{}.text(codec.String(pair.Key)).text(codec.String(pair.Value))
-	}))
+	return accepted(list(rows, func(row []byte) record { return record{}.text("").text(codec.String(row)) }))
 }
 
 func accepted(value record) unsafe.Pointer {

@@ -157,7 +157,7 @@ func (j *job) decodeKey(row []byte, key unsafe.Pointer) {
 
 func (j *job) decodeState(stored []byte, state unsafe.Pointer) {
 	if !j.state.DecodeJobState(stored, state) {
-		panic("the state of a job '" + j.name + "' is no " + j.state.Go.String() + "; convert it with hostd.MigrateJob")
+		panic("the state of a job '" + j.name + "' is no " + j.state.Go.String() + "; convert it in a step of a migration")
 	}
 }
 

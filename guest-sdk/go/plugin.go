@@ -14,8 +14,6 @@ type Plugin struct {
 	StateVersion uint32
 	// Reads has other schema versions whose data this code can use as they are.
 	Reads []uint32
-	// Migrates has the schema versions that this code converts: see [MigrateTable] and [Migrate].
-	Migrates []uint32
 	// Databases is the number of separate states, up to 64. The default is 1.
 	Databases uint32
 	// WatchedPrefixes lets clients watch the plain keys that begin with one of these. They see keys without the prefix.
@@ -50,13 +48,8 @@ type declarations struct {
 	calls       []string
 	secretCalls []string
 	handlers    []*handler
-	conversions []*conversion
-	migrateKeys func(from uint32, pair Pair) ([]Pair, error)
-	migrate     func(ctx *Context, from uint32, cursor []byte) ([]byte, error)
 	// stepFunctions has the functions of named steps, in the order of the schema.
 	stepFunctions []stepFunction
-	// drops has the declared losses of migrateKeys or migrate.
-	drops []string
 	// requireTriggers is set by a route or a schedule. Without one, the linker drops the import that it calls.
 	requireTriggers func()
 	// requireIndexes is set in the same way by an index that is partial or ignores case.

@@ -28,7 +28,6 @@ func schema() string {
 	handlers := codec.Array(declared.handlers, func(h *handler) string {
 		return codec.Object("name", codec.Quote(h.name), "context", types.Describe(h.context))
 	})
-	conversions := conversionsSchema(types)
 	settings := codec.Array(declared.settings, func(s *setting) string { return s.schema(types) })
 	if types.NeedsRelations != nil && source.RequireRelations == nil {
 		codec.Mistake(types.NeedsRelations.String(),
@@ -43,9 +42,7 @@ func schema() string {
 		"ownership", codec.If(len(declared.ownership) > 0, codec.Array(declared.ownership, (*ownershipCheck).schema)),
 		"strict", "true",
 		"not_passwords", codec.If(len(declared.plugin.NotPasswords) > 0, codec.Array(declared.plugin.NotPasswords, codec.Quote)),
-		"converts_only_listed", codec.If(convertsOnlyListed(), "true"),
-		"other_conversions", otherConversionsSchema(),
-		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers, "conversions", conversions,
+		"calls", codec.Array(declared.calls, codec.Quote), "handlers", handlers,
 		"migration_functions", stepFunctionsSchema(types), "types", types.Named())
 }
 
@@ -98,58 +95,6 @@ func (t *table) schema(types *codec.Types) string {
 	return codec.Object("name", codec.Quote(t.name), "row", types.Describe(t.row), "key", fieldNames(t.key),
 		"indexes", indexes, "watchable", strconv.FormatBool(t.isWatchable),
 		"references", codec.If(len(t.references) > 0, codec.Array(t.references, reference.schema)))
-}
-
-func conversionsSchema(types *codec.Types) string {
-	var all []string
-	for _, c := range declared.conversions {
-		if c.old != nil {
-			all = append(all, c.schema(types.Describe(c.old)))
-		}
-	}
-	// A migration that works on bytes may convert the jobs that no other function does.
-	if declared.migrate != nil || declared.migrateKeys != nil {
-		for _, j := range declared.jobs {
-			if from := j.versionsWithoutConversion(); len(from) > 0 {
-				all = append(all, (&conversion{from: from, kind: "job", name: j.name}).schema(`"any"`))
-			}
-		}
-	}
-	if len(declared.drops) > 0 {
-		all = append(all, codec.Object("drops", codec.Array(declared.drops, codec.Quote)))
-	}
-	return "[" + strings.Join(all, ",") + "]"
-}
-
-// otherConversionsSchema lists the conversions of counters, so that hostd can refuse one that would run twice.
-func otherConversionsSchema() string {
-	var all []string
-	for _, c := range declared.conversions {
-		if c.old == nil {
-			versions := codec.Array(c.from, func(version uint32) string { return strconv.Itoa(int(version)) })
-			all = append(all, codec.Object("name", codec.Quote("counter "+codec.Quote(c.name)), "from", versions))
-		}
-	}
-	return codec.If(len(all) > 0, "["+strings.Join(all, ",")+"]")
-}
-
-func (c *conversion) schema(old string) string {
-	versions := codec.Array(c.from, func(version uint32) string { return strconv.Itoa(int(version)) })
-	kind, name := c.kind, codec.Quote(c.name)
-	if len(c.join) > 0 {
-		// Without "table", a hostd that cannot join does not take this for the table's conversion.
-		kind, name = "tables", codec.Array(append([]string{c.name}, c.join...), codec.Quote)
-	}
-	return codec.Object("from", versions, kind, name, "into", codec.If(c.into != "", codec.Quote(c.into)),
-		"drops", codec.If(len(c.drops) > 0, codec.Array(c.drops, codec.Quote)), "old", old)
-}
-
-func (j *job) versionsWithoutConversion() []uint32 {
-	return slices.DeleteFunc(slices.Clone(declared.plugin.Migrates), func(version uint32) bool {
-		return slices.ContainsFunc(declared.conversions, func(c *conversion) bool {
-			return c.kind == "job" && c.name == j.name && c.converts(version)
-		})
-	})
 }
 
 func fieldSummary(record, field string) string {

@@ -11,10 +11,8 @@ import (
 
 // The first bytes of the SDK's keys. They are the same in all SDKs, and never change.
 const (
-	tagCounter  = 1
-	tagJob      = 5
-	tagRow      = 6
-	tagSequence = 8
+	tagCounter = 1
+	tagJob     = 5
 )
 
 // Get returns the value at a plain key.

@@ -2,21 +2,17 @@ package hostd
 
 import (
 	"encoding/binary"
-	"math"
 	"reflect"
 
 	"hostd.local/sdk/internal/codec"
 	"hostd.local/sdk/internal/host"
 )
 
-// functionCall is the schema version with which hostd runs a stepFunction: see migration_functions in docs/reference/schema.md.
-const functionCall = math.MaxUint32
-
 // stepFunction is a function of a named step.
 type stepFunction struct {
 	step, table, direction string
 	input, output          *codec.Type
-	run                    func(row []byte) ([]Pair, error)
+	run                    func(row []byte) ([][]byte, error)
 }
 
 // MigrateUp declares how a step converts each row of a table in a deploy. A nil row is deleted. The result must depend only on
@@ -30,7 +26,7 @@ func MigrateDown[In, Out any](step, table string, convert func(row In) (*Out, er
 	addStepFunction(step, table, "down", atMostOne(convert))
 }
 
-// MigrateFill declares how a step makes any number of rows of a new table from each row of its fill_from, as [MigrateUp] does.
+// MigrateFill declares how a step makes any number of rows of a table from each row of its fill_from, as [MigrateUp] does.
 func MigrateFill[In, Out any](step, table string, fill func(row In) ([]Out, error)) {
 	addStepFunction(step, table, "up", fill)
 }
@@ -49,7 +45,7 @@ func addStepFunction[In, Out any](step, table, direction string, convert func(In
 	place := "the step " + step
 	declare(place)
 	input, output := codec.Stored(reflect.TypeFor[In](), place), codec.Stored(reflect.TypeFor[Out](), place)
-	run := func(value []byte) ([]Pair, error) {
+	run := func(value []byte) ([][]byte, error) {
 		var old In
 		if !input.Decode(value, codec.Pointer(&old)) {
 			return nil, Reject("unreadable", "a row is not of the type that `%s` of the step %s takes for '%s'", direction, step, table)
@@ -59,20 +55,24 @@ func addStepFunction[In, Out any](step, table, direction string, convert func(In
 		if err != nil {
 			return nil, err
 		}
-		pairs := make([]Pair, len(rows))
+		encoded := make([][]byte, len(rows))
 		for i := range rows {
-			pairs[i].Value = output.Append(nil, codec.Pointer(&rows[i]))
+			encoded[i] = output.Append(nil, codec.Pointer(&rows[i]))
 		}
-		return pairs, nil
+		return encoded, nil
 	}
 	declared.stepFunctions = append(declared.stepFunctions, stepFunction{step, table, direction, input, output, run})
 }
 
-func runStepFunction(call Pair) ([]Pair, error) {
-	if len(call.Key) != 4 || int(binary.LittleEndian.Uint32(call.Key)) >= len(declared.stepFunctions) {
-		return nil, Reject("no_migration", "the plugin has no such function of a step")
+func runStepFunction(position, input []byte) ([][]byte, error) {
+	if len(position) != 4 || int(binary.LittleEndian.Uint32(position)) >= len(declared.stepFunctions) {
+		return nil, noStepFunction()
 	}
-	return declared.stepFunctions[binary.LittleEndian.Uint32(call.Key)].run(call.Value)
+	return declared.stepFunctions[binary.LittleEndian.Uint32(position)].run(input)
+}
+
+func noStepFunction() error {
+	return Reject("no_migration", "the plugin has no such function of a step")
 }
 
 // stepFunctionsSchema comes last in the schema, so that its types take no names from the plugin's own.

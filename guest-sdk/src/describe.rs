@@ -17,10 +17,6 @@ pub struct PluginInfo {
     pub state_version: u32,
     /// Other layouts that it can read.
     pub reads: &'static [u32],
-    /// State versions from which it can migrate.
-    pub migrates: &'static [u32],
-    /// Whether it does so key by key.
-    pub migrates_by_key: bool,
     /// Which parts of its state may be watched.
     pub watched: &'static [crate::Watched],
     /// How many databases it has.
@@ -199,8 +195,8 @@ impl PluginInfo {
             summary: self.summary.to_owned(),
             state_version: self.state_version,
             reads_state_versions: self.reads.to_vec(),
-            migrates_state_versions: self.migrates.to_vec(),
-            migrates_by_key: self.migrates_by_key,
+            migrates_state_versions: Vec::new(),
+            migrates_by_key: false,
             commands: self
                 .commands
                 .iter()

@@ -213,8 +213,8 @@ pub use events::{Topic, TopicKind};
 pub use from_reply::FromReply;
 pub use hostd_sdk_macros::Record;
 pub use hostd_sdk_macros::{
-    FromReply, IntoReply, StateValue, commands, invariant, may_change, may_see, migrate,
-    migrate_key, plugin, query, read, response, step, wake, write,
+    FromReply, IntoReply, StateValue, commands, invariant, may_change, may_see, plugin, query,
+    read, response, step, wake, write,
 };
 pub use memory::CommandMemory;
 pub use migration::Migration;
@@ -252,7 +252,7 @@ pub mod prelude {
     pub use crate::{
         Context, FromReply, IntoReply, Key, Record, Rejection, Reply, Result, StateValue, Tail,
         Time, View, Watched, commands, debug, ensure, error, info, invariant, may_change, may_see,
-        migrate, migrate_key, plugin, read, response, step, trace, wake, warn, write,
+        plugin, read, response, step, trace, wake, warn, write,
     };
     pub use core::time::Duration;
 }
@@ -268,9 +268,8 @@ pub mod __private {
     };
     pub use crate::dispatch::Tokens;
     pub use crate::memory::memcmp;
-    pub use crate::plugin::{Commands, Migrated, MigratedKey, Plugin, exported, finish, wake_id};
+    pub use crate::plugin::{Commands, Plugin, exported, finish, wake_id};
     pub use crate::replies::{IntoReply, RawReply, ReplyBuffer};
-    pub use crate::state::{ConversionInfo, ConversionName, ConversionSubject, target_table};
     pub use crate::state::{EncodeValue, StateValue};
     pub use crate::table::key::write_text;
     pub use crate::value::parts::{read_child, read_tag, write_child, write_tag};
@@ -289,7 +288,7 @@ pub mod __private {
         pub use crate::queries::{DeclaredQuery, QueryInfo, run_query};
         pub use crate::redis::RedisInfo;
         pub use crate::table::buffer::import_realloc;
-        pub use crate::table::key::{check_indexed, write_primary};
+        pub use crate::table::key::{check_indexed, require_primary};
         pub use crate::value::parts::{other_fields, take_field};
     }
 }

@@ -1,11 +1,10 @@
 //! The functions of named steps: the code files in `migrations/`, which `hostctl migration new` writes.
 
-use crate::plugin::Pair;
 use crate::schema::{Type, Types};
 use crate::{Rejection, Result, Value};
 
-/// The state version with which hostd runs such a function: see `migration_functions` in `docs/reference/schema.md`.
-pub(crate) const FUNCTION_CALL: u32 = u32::MAX;
+/// A result of a function: an empty key, and a row.
+pub(crate) type Pair = (Vec<u8>, Vec<u8>);
 
 /// The short name of a step, and the function `functions` of its file.
 pub(crate) type Step = (&'static str, fn(&mut Migration));
@@ -48,7 +47,7 @@ impl Migration {
         self.add(table, "down", down);
     }
 
-    /// Makes any number of rows of a new table from each row of the step's `fill_from`.
+    /// Makes any number of rows of a table from each row of the step's `fill_from`.
     pub fn fill<I: Value, O: Value>(&mut self, table: &'static str, fill: fn(I) -> Result<Vec<O>>) {
         self.add(table, "up", fill);
     }
@@ -103,9 +102,11 @@ pub(crate) fn functions(steps: &[Step]) -> Vec<Function> {
 pub(crate) fn run(steps: &[Step], key: &[u8], input: Vec<u8>) -> Result<Vec<Pair>> {
     let position = key.try_into().ok().map(u32::from_le_bytes);
     let outcome = Migration::visit(steps, position.map(|at| (at as usize, input))).outcome;
-    outcome.ok_or_else(|| {
-        Rejection::new("no_migration", "the plugin has no such function of a step")
-    })?
+    outcome.ok_or_else(unknown)?
+}
+
+pub(crate) fn unknown() -> Rejection {
+    Rejection::new("no_migration", "the plugin has no such function of a step")
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::bindings::{Guest, Response, Undelivered};
 use crate::describe::{CommandInfo, PluginInfo};
 use crate::dispatch::{self, Runner, Slot, Tokens};
 use crate::invariants::{self, InvariantInfo};
-use crate::migration::{self, FUNCTION_CALL};
+use crate::migration;
 use crate::outbox::Ended;
 use crate::ownership::{self, OwnershipInfo};
 use crate::redis::RedisInfo;
@@ -50,10 +50,6 @@ pub trait Plugin {
     const INVARIANTS: &'static [&'static [InvariantInfo]] = &[];
     /// The ownership checks of the blocks. Empty if no block has any.
     const OWNERSHIP: &'static [&'static [OwnershipInfo]] = &[];
-    /// Whether [`Self::migrate_key`] changes only the tables and jobs that the schema's conversions name.
-    const CONVERTS_ONLY_LISTED: bool = false;
-    /// The conversions of other collections: a name for each, and the versions that it converts.
-    const OTHER_CONVERSIONS: &'static [(&'static str, &'static [u32])] = &[];
     /// The named steps that have code.
     const MIGRATIONS: &'static [migration::Step] = &[];
 
@@ -86,32 +82,6 @@ pub trait Plugin {
         let _ = ctx;
         Err(ended.unknown())
     }
-
-    /// Changes state of another layout into this version's, one step at a time.
-    fn migrate(ctx: &mut Context, from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
-        let _ = (ctx, cursor);
-        Err(no_migration::<Self>(from_version))
-    }
-
-    /// Translates one pair of another layout into this version's.
-    fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Result<Vec<Pair>> {
-        let _ = (key, value);
-        Err(no_migration::<Self>(from_version))
-    }
-}
-
-/// A key and its value.
-pub(crate) type Pair = (Vec<u8>, Vec<u8>);
-
-fn no_migration<P: Plugin + ?Sized>(from_version: u32) -> Rejection {
-    Rejection::new(
-        "no_migration",
-        format!(
-            "{} {} cannot migrate state of version {from_version}",
-            P::INFO.name,
-            P::INFO.version
-        ),
-    )
 }
 
 impl<P: Plugin> Guest for P {
@@ -235,17 +205,17 @@ impl<P: Plugin> Guest for P {
         P::respond(&mut Context::new(), ended)
     }
 
-    fn migrate(from_version: u32, cursor: Vec<u8>) -> Result<Option<Vec<u8>>> {
-        start::<P>();
-        P::migrate(&mut Context::new(), from_version, cursor)
+    /// hostd calls this only for a plugin that lists schema versions from which it migrates.
+    fn migrate(_: u32, _: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        Err(migration::unknown())
     }
 
-    fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Result<Vec<Pair>> {
+    fn migrate_key(_: u32, key: Vec<u8>, value: Vec<u8>) -> Result<Vec<migration::Pair>> {
         start::<P>();
-        if const { !P::MIGRATIONS.is_empty() } && from_version == FUNCTION_CALL {
-            return migration::run(P::MIGRATIONS, &key, value);
+        if const { P::MIGRATIONS.is_empty() } {
+            return Err(migration::unknown());
         }
-        P::migrate_key(from_version, key, value)
+        migration::run(P::MIGRATIONS, &key, value)
     }
 }
 
@@ -339,60 +309,6 @@ impl Unit for () {
 impl<E: Into<Rejection>> Unit for Result<(), E> {
     fn into_outcome(self) -> Result<()> {
         self.map_err(Into::into)
-    }
-}
-
-/// The return types of a method with `#[migrate]`: `()` if one step is enough, else the cursor for the next step.
-pub trait Migrated {
-    /// Its outcome.
-    fn into_outcome(self) -> Result<Option<Vec<u8>>>;
-}
-
-impl Migrated for () {
-    fn into_outcome(self) -> Result<Option<Vec<u8>>> {
-        Ok(None)
-    }
-}
-
-impl Migrated for Option<Vec<u8>> {
-    fn into_outcome(self) -> Result<Option<Vec<u8>>> {
-        Ok(self)
-    }
-}
-
-impl<T: Migrated, E: Into<Rejection>> Migrated for Result<T, E> {
-    fn into_outcome(self) -> Result<Option<Vec<u8>>> {
-        self.map_err(Into::into)?.into_outcome()
-    }
-}
-
-/// The return types of a method with `#[migrate_key]`: the new pairs for an old one; none, one or several.
-pub trait MigratedKey {
-    /// Its outcome.
-    fn into_outcome(self) -> Result<Vec<Pair>>;
-}
-
-impl MigratedKey for Vec<Pair> {
-    fn into_outcome(self) -> Result<Vec<Pair>> {
-        Ok(self)
-    }
-}
-
-impl MigratedKey for Option<Pair> {
-    fn into_outcome(self) -> Result<Vec<Pair>> {
-        Ok(self.into_iter().collect())
-    }
-}
-
-impl MigratedKey for Pair {
-    fn into_outcome(self) -> Result<Vec<Pair>> {
-        Ok(vec![self])
-    }
-}
-
-impl<T: MigratedKey, E: Into<Rejection>> MigratedKey for Result<T, E> {
-    fn into_outcome(self) -> Result<Vec<Pair>> {
-        self.map_err(Into::into)?.into_outcome()
     }
 }
 

@@ -9,20 +9,9 @@ use anyhow::Result;
 use regex_lite::Regex;
 use wasm_encoder::{ComponentSection as _, CustomSection};
 
+use crate::sources;
+
 const SECTION: &str = "hostd-collections";
-
-const EXTENSIONS: [&str; 6] = ["rs", "go", "ts", "mts", "js", "mjs"];
-
-/// Folders without sources of the plugin itself.
-const SKIPPED: [&str; 7] = [
-    "target",
-    "node_modules",
-    "vendor",
-    "dist",
-    "tests",
-    "test",
-    "hostd-sdk",
-];
 
 /// As `ctx.counter("next")`, `ctx.map::<u8, u8>(NAME)`, `hostd.Counter("next")` and
 /// `const next hostd.Counter = "next"`. It captures the kind, and a literal or a constant.
@@ -39,34 +28,17 @@ static CONSTANT: LazyLock<Regex> = LazyLock::new(|| {
 /// Adds the list for the sources in a directory to their component.
 pub(crate) fn append(directory: &Path, component: &mut Vec<u8>) -> Result<()> {
     let mut sources = String::new();
-    read_sources(directory, &mut sources)?;
+    for file in sources::of(directory)? {
+        let text = std::fs::read(file)?;
+        let text = String::from_utf8_lossy(&text);
+        sources
+            .extend((text.split_inclusive('\n')).filter(|it| !it.trim_start().starts_with("//")));
+    }
     let section = CustomSection {
         name: SECTION.into(),
         data: serde_json::to_vec(&find(&sources))?.into(),
     };
     section.append_to_component(component);
-    Ok(())
-}
-
-fn read_sources(directory: &Path, sources: &mut String) -> Result<()> {
-    for entry in std::fs::read_dir(directory)? {
-        let (path, kind) = entry.and_then(|it| Ok((it.path(), it.file_type()?)))?;
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if kind.is_dir() && !name.starts_with('.') && !SKIPPED.contains(&&*name) {
-            read_sources(&path, sources)?;
-        } else if kind.is_file()
-            && path
-                .extension()
-                .is_some_and(|it| EXTENSIONS.iter().any(|own| it == *own))
-        {
-            let text = std::fs::read(&path)?;
-            let text = String::from_utf8_lossy(&text);
-            sources.extend(
-                text.split_inclusive('\n')
-                    .filter(|it| !it.trim_start().starts_with("//")),
-            );
-        }
-    }
     Ok(())
 }
 

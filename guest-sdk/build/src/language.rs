@@ -56,7 +56,8 @@ impl Language {
             Self::TypeScript => typescript::build,
         };
         let steps = steps::read(directory, self)?;
-        let mut component = build(directory, &steps, options)?;
+        let mut component = build(directory, &steps, options)
+            .map_err(|error| crate::conversions::advise(error, directory, self))?;
         crate::collections::append(directory, &mut component)?;
         steps::append(&steps, &mut component)?;
         Ok(component)

@@ -18,6 +18,7 @@
 mod cargo;
 mod collections;
 mod component;
+pub mod conversions;
 mod environment;
 mod getrandom;
 mod go;
@@ -26,6 +27,7 @@ mod language;
 mod place;
 mod sdk_copy;
 mod source_lines;
+mod sources;
 pub mod steps;
 mod toolchain;
 mod typescript;
@@ -102,7 +104,8 @@ pub fn build(manifest_dir: impl AsRef<Path>, options: &Options) -> Result<Plugin
     let package = cargo::locate(manifest_dir, options)?;
     let steps = steps::read(package.directory(), Language::Rust)?;
     let (module, lines) = cargo::compile(&package, &steps, options)
-        .map_err(|error| advice::add(error, Failure::Compiler, &package))?;
+        .map_err(|error| advice::add(error, Failure::Compiler, &package))
+        .map_err(|error| conversions::advise(error, package.directory(), Language::Rust))?;
     let mut component = componentize(&module)
         .map_err(|error| {
             if error.is::<component::NeedsJavaScript>() {

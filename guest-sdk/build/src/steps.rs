@@ -75,6 +75,9 @@ impl StepFiles {
         document.sort_all_objects();
         document["checksum"] = checksum(&document, &source.unwrap_or_default()).into();
         document["name"] = name.as_ref().into();
+        if names_collections(&document) {
+            document["has_collections"] = true.into();
+        }
         Ok(Self {
             name: name.into_owned(),
             json: json.to_owned(),
@@ -83,6 +86,14 @@ impl StepFiles {
             document,
         })
     }
+}
+
+/// Whether a step changes or reads a collection, such as `job/purge`. No table has a slash in its name.
+fn names_collections(step: &Value) -> bool {
+    let changes = step["tables"].as_array().into_iter().flatten();
+    let mut names = changes
+        .flat_map(|it| ["table", "renamed_from", "fill_from"].map(|member| it[member].as_str()));
+    names.any(|it| it.is_some_and(|it| it.contains('/')))
 }
 
 /// Whether a step can have this name after its number.
@@ -140,7 +151,7 @@ pub fn read(project: &Path, language: Language) -> Result<Vec<StepFiles>> {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         name.starts_with(|it: char| it.is_ascii_digit())
     };
-    // A project without steps may have a module of this name, as for its conversions.
+    // A project without steps may have a module of this name.
     if documents.is_empty() && !code.iter().any(has_number) {
         return Ok(Vec::new());
     }

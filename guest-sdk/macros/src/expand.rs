@@ -4,7 +4,6 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 use syn::{Error, Ident, ItemImpl, LitStr, Result};
 
-use crate::conversion;
 use crate::help;
 use crate::invariant;
 use crate::methods::{Command, Handler, Methods};
@@ -34,19 +33,6 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let state_version = arguments.state_version.as_ref();
     let state_version = state_version.map_or_else(|| quote!(1), |version| quote!(#version));
     let reads = &arguments.reads;
-    let migrates = &arguments.migrates;
-    conversion::check(&methods, migrates)?;
-    let migrate_key = conversion::migrate_key(&methods);
-    let by_key = migrate_key.is_some();
-    if let Some(version) = migrates.first()
-        && methods.migrate.is_none()
-        && !by_key
-    {
-        return Err(Error::new_spanned(
-            version,
-            "a method with #[migrate_key] or #[migrate] has to do this",
-        ));
-    }
     let errors = arguments.errors();
     let watched = &arguments.watched;
     let databases = arguments.databases.as_ref();
@@ -64,10 +50,6 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
     let wake = methods.wake.as_ref().map(|handler| wake(owner, handler));
     let (job_kinds, step) = (step::constants(&methods), step::step(&methods));
     let (handlers, respond) = (response::constants(&methods), response::respond(&methods));
-    let migrate = methods
-        .migrate
-        .as_ref()
-        .map(|handler| migrate(owner, handler));
     let (step_modules, migrations) = migration::steps();
 
     Ok(quote! {
@@ -89,8 +71,6 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                     summary: #summary,
                     state_version: #state_version,
                     reads: &[#(#reads),*],
-                    migrates: &[#(#migrates),*],
-                    migrates_by_key: #by_key,
                     watched: &[#(#watched),*],
                     databases: #databases,
                     limits: &[#(#limits),*],
@@ -129,9 +109,6 @@ pub(crate) fn plugin(arguments: TokenStream, item: TokenStream) -> Result<TokenS
                 #wake
                 #step
                 #respond
-                #migrate
-
-                #migrate_key
             }
 
             const INFO: &PluginInfo = &<#owner as Plugin>::INFO;
@@ -167,12 +144,10 @@ pub(crate) fn commands(arguments: TokenStream, item: TokenStream) -> Result<Toke
     }
     let mut block = parse_block(item)?;
     let methods = Methods::parse(&mut block)?;
-    let handlers = methods.wake.iter().chain(&methods.migrate);
-    let mut misplaced = handlers
+    let mut misplaced = (methods.wake.iter())
         .map(|one| &one.method)
         .chain(methods.steps.iter().map(|one| &one.method))
-        .chain(methods.responses.iter().map(|one| &one.method))
-        .chain(methods.conversions.iter().map(|one| &one.method));
+        .chain(methods.responses.iter().map(|one| &one.method));
     if let Some(method) = misplaced.next() {
         return Err(Error::new(
             method.span(),
@@ -348,29 +323,6 @@ fn wake(owner: &Ident, handler: &Handler) -> TokenStream {
     }
 }
 
-/// The override of `Plugin::migrate`.
-fn migrate(owner: &Ident, handler: &Handler) -> TokenStream {
-    let method = &handler.method;
-    let names = handler.parameters.iter().zip(["from_version", "cursor"]);
-    let bind = names.map(|(parameter, given)| {
-        let variable = &parameter.variable;
-        let given = format_ident!("{given}");
-        quote!(let #variable = #given;)
-    });
-    let pass = handler.parameters.iter().map(Parameter::pass);
-    quote! {
-        #[allow(unused_variables, clippy::unnecessary_mut_passed, reason = "a method may want less")]
-        fn migrate(
-            ctx: &mut ::hostd_sdk::Context,
-            from_version: u32,
-            cursor: ::std::vec::Vec<u8>,
-        ) -> ::hostd_sdk::Result<::core::option::Option<::std::vec::Vec<u8>>> {
-            #(#bind)*
-            Migrated::into_outcome(#owner::#method(ctx, #(#pass),*))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -476,13 +428,6 @@ mod tests {
                 fn wake(id: &[u8]) {}
             ))
             .contains("(ctx, id)")
-        );
-        assert!(
-            method(quote!(
-                #[migrate]
-                fn migrate(ctx: &Context) {}
-            ))
-            .contains("from_version")
         );
         assert!(
             method(quote! {

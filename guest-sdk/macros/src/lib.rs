@@ -6,7 +6,6 @@
 
 #![forbid(unsafe_code)]
 
-mod conversion;
 mod expand;
 mod from_reply;
 mod help;
@@ -75,11 +74,9 @@ use syn::Error;
 /// - `calls = ["ticket.ticket", …]`: the commands of other plugins that it may run with `Context::call`;
 /// - `groups = [path::Type, …]`: further commands, each type with [`macro@commands`] on an `impl`
 ///   block;
-/// - `state_version = N`: the layout of the state that this code writes, by default 1. Change it
-///   together with the layout;
-/// - `reads = [N, …]`: other layouts that this code can read without migration;
-/// - `migrates = [N, …]`: layouts from which [`macro@migrate_key`] or [`macro@migrate`] makes this
-///   one;
+/// - `state_version = N`: the layout of the state that this code writes, by default 1. A version that does not know it
+///   cannot take over. Steps of migrations need no new one;
+/// - `reads = [N, …]`: other layouts that this code can read;
 /// - `databases = 16`: how many states it has for clients to choose from, 1 by default and 64 at most.
 /// - `limits = [fuel_per_command = 500_000_000, …]`: limits of which it needs more than the default. An admin can overrule them.
 /// - `init = prepare`: a function that runs before the first call, and sees no state, time or random numbers. Each call starts
@@ -88,9 +85,9 @@ use syn::Error;
 /// - `keeps_memory = true`: statics live on after a call, until a node drops them. No result may depend on them;
 /// - `errors = "redis"`: use Redis's wording for errors about arguments.
 ///
-/// Methods with [`macro@write`] and [`macro@read`] are commands; at most one each has [`macro@wake`]
-/// and [`macro@migrate`]. Several can have [`macro@step`], [`macro@response`], [`macro@invariant`], [`macro@may_see`],
-/// [`macro@may_change`] or [`macro@migrate_key`]. Other methods stay as they are.
+/// Methods with [`macro@write`] and [`macro@read`] are commands; at most one has [`macro@wake`]. Several can have
+/// [`macro@step`], [`macro@response`], [`macro@invariant`], [`macro@may_see`] or [`macro@may_change`]. Other methods stay as
+/// they are.
 #[proc_macro_attribute]
 pub fn plugin(arguments: TokenStream, item: TokenStream) -> TokenStream {
     finish(expand::plugin(arguments.into(), item.into()))
@@ -324,82 +321,6 @@ pub fn may_change(_: TokenStream, item: TokenStream) -> TokenStream {
     misplaced("may_change", item)
 }
 
-/// Marks a function that converts the values of one collection from an older layout to this version's layout.
-///
-/// ```
-/// use hostd_sdk::prelude::*;
-/// use hostd_sdk::state::Change;
-///
-/// #[derive(StateValue)]
-/// struct Votes {
-///     up: i64,
-///     down: i64,
-/// }
-///
-/// struct Poll;
-///
-/// #[plugin(state_version = 2, migrates = [1])]
-/// impl Poll {
-///     #[migrate_key(map = "votes")]
-///     fn votes(up: i64) -> Votes {
-///         Votes { up, down: 0 }
-///     }
-///
-///     #[migrate_key(map = "voters")]
-///     fn voters(id: u32, name: String) -> Change<String, u64> {
-///         if name.is_empty() { Change::Remove } else { Change::Move(id.into(), name) }
-///     }
-/// }
-/// # fn main() {}
-/// ```
-///
-/// - `map`, `cell`, `counter` or `list` names the collection, by a literal or a constant. `job` names a
-///   [`macro@step`], to convert the states of its jobs. All other rows stay as they are.
-/// - The function takes the old value. For a map it can take the old key before it. It is not called for an empty cell
-///   or a counter at 0. A row that is not of these types fails the migration.
-/// - It returns the new value, or a `hostd_sdk::state::Change` to remove the value or change its key, or a `Result` of
-///   these.
-/// - `table` names a table. The function takes any [`Record`](derive@Record) that can read the old rows, and returns a
-///   row of a table in `tables`, or `Change::Keep` of it, or `Change::Remove`. The new row is stored under its own
-///   primary key, and hostd builds the indexes. If its table has another name, the sequence of `next_id` moves there.
-/// - Several functions for one table split it: each gets every row, and each new table gets the sequence. Several old
-///   tables can be converted into one.
-/// - `join = ["bodies"]` merges tables by primary key. The old row gets an optional field `bodies`, with the row of that
-///   table that has the same key.
-/// - hostd stops a migration that loses rows or values, unless it declares that: `drops = ["users"]` lets it remove rows
-///   of this old table, and `drops = ["users.phone", "users.address.zip"]` the values of these fields.
-/// - If `migrates` has several versions, `from = 1` or `from = [1, 2]` says which the function converts. Each function
-///   converts directly to this version's layout.
-///
-/// One function can have the attribute without arguments, or with only `drops`. It gets all other rows, as bytes:
-/// `fn migrate_key(from_version: u32, key: Vec<u8>, value: Vec<u8>) -> Vec<(Vec<u8>, Vec<u8>)>`. It may also return a
-/// pair, an `Option` of a pair, or a `Result` of any of these. If a plugin has only this form and [`macro@migrate`], it
-/// uses this one.
-///
-/// The functions must depend only on their parameters, and must not give two rows the same key. Commands of the older
-/// version go on while the state is migrated, so nobody waits. An error or a panic ends the migration, and the older
-/// version continues. A migration that has succeeded cannot be undone.
-#[proc_macro_attribute]
-pub fn migrate_key(_: TokenStream, item: TokenStream) -> TokenStream {
-    misplaced("migrate_key", item)
-}
-
-/// Marks the method that changes a copy of a state of an older layout into this version's:
-/// `fn migrate(ctx: &Context, from_version: u32)`.
-///
-/// Commands that write wait until it is done. If it can take more fuel than one command may use, do it in steps:
-/// `fn migrate(ctx: &Context, from_version: u32, cursor: Vec<u8>) -> Option<Vec<u8>>` is called with an empty cursor
-/// first, then with the cursor that it returned, until it returns `None`.
-///
-/// `#[migrate(drops = ["users.phone"])]` declares losses, as for [`macro@migrate_key`].
-///
-/// It may also return a `Result` of that. An error or a panic ends the migration, and the older version continues with
-/// the state as it was. Timers do not change. A migration that has succeeded cannot be undone.
-#[proc_macro_attribute]
-pub fn migrate(_: TokenStream, item: TokenStream) -> TokenStream {
-    misplaced("migrate", item)
-}
-
 /// Allows a struct or an enum as a value in the state: its fields one after another, an enum's variant by its place
 /// as one byte in front.
 ///
@@ -496,7 +417,7 @@ pub fn from_reply(item: TokenStream) -> TokenStream {
 /// Fields have the types that `hostd_sdk::Value` lists, and the first paragraph of their doc comments is in the schema.
 /// They are stored by name, and variants by their names in snake case. So it needs no migration to reorder them, to add
 /// a variant or a field that is optional or has a default, or to widen an integer.
-/// For other changes see [`macro@migrate_key`].
+/// For other changes, `hostctl migration new` writes a step.
 ///
 /// As an argument, an enum without values is its name, and a newtype such as `struct Id(u64)` is what it holds. These
 /// two can also be fields of keys and indexes. Any other record is one argument with JSON.

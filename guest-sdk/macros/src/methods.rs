@@ -1,4 +1,4 @@
-//! Reads the methods of an `impl` block and finds commands, handlers, invariants, ownership checks and migrations.
+//! Reads the methods of an `impl` block and finds commands, handlers, invariants and ownership checks.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +7,10 @@ use quote::format_ident;
 use syn::ext::IdentExt as _;
 use syn::spanned::Spanned as _;
 use syn::{
-    Attribute, Error, Expr, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result,
-    Type, TypePath, parse_quote,
+    Attribute, Error, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, LitStr, Path, Result, Type,
+    TypePath, parse_quote,
 };
 
-use crate::conversion::{Conversion, only_drops};
 use crate::help::{self, Help};
 use crate::invariant::Invariant;
 use crate::ownership;
@@ -29,13 +28,6 @@ pub(crate) struct Methods {
     pub(crate) owner: Ident,
     pub(crate) commands: Vec<Command>,
     pub(crate) wake: Option<Handler>,
-    pub(crate) migrate: Option<Handler>,
-    /// The method with `#[migrate_key]` that takes bytes.
-    pub(crate) migrate_key: Option<Ident>,
-    /// The methods with `#[migrate_key(…)]` for one collection.
-    pub(crate) conversions: Vec<Conversion>,
-    /// The `drops` of `migrate` and `migrate_key`.
-    pub(crate) drops: Vec<Expr>,
     pub(crate) steps: Vec<Step>,
     pub(crate) responses: Vec<Response>,
     pub(crate) invariants: Vec<Invariant>,
@@ -67,7 +59,7 @@ pub(crate) struct Command {
     pub(crate) parameters: Vec<Parameter>,
 }
 
-/// A method with `#[wake]` or `#[migrate]`.
+/// A method with `#[wake]`.
 pub(crate) struct Handler {
     pub(crate) method: Ident,
     /// The parameters after the context.
@@ -85,8 +77,6 @@ enum Role {
     Invariant,
     MaySee,
     MayChange,
-    Migrate,
-    MigrateKey,
 }
 
 impl Methods {
@@ -96,10 +86,6 @@ impl Methods {
             owner: owner(block)?,
             commands: Vec::new(),
             wake: None,
-            migrate: None,
-            migrate_key: None,
-            conversions: Vec::new(),
-            drops: Vec::new(),
             steps: Vec::new(),
             responses: Vec::new(),
             invariants: Vec::new(),
@@ -130,7 +116,6 @@ impl Methods {
             return Ok(());
         };
         check_signature(method)?;
-        let repeated = || Error::new_spanned(&attribute, "there is another one already");
         match role {
             Role::Write | Role::Read => {
                 let command = Command::parse(method, role, &attribute)?;
@@ -162,37 +147,15 @@ impl Methods {
                 let check = ownership::describe(action, &self.owner, method, &attribute)?;
                 self.ownership.push(check);
             }
-            Role::MigrateKey if only_drops(&attribute).is_err() => {
-                self.conversions
-                    .push(Conversion::parse(method, &attribute)?);
-            }
-            Role::MigrateKey => {
-                if self.migrate_key.is_some() {
-                    return Err(repeated());
-                }
-                if method.sig.inputs.len() != 3 || method.sig.receiver().is_some() {
+            Role::Wake => {
+                attribute.meta.require_path_only()?;
+                if self.wake.is_some() {
                     return Err(Error::new_spanned(
-                        &method.sig,
-                        "name what this method converts, such as #[migrate_key(map = \"users\")], or take \
-                         `(from_version: u32, key: Vec<u8>, value: Vec<u8>)`",
+                        &attribute,
+                        "there is another one already",
                     ));
                 }
-                self.drops.extend(only_drops(&attribute)?);
-                self.migrate_key = Some(method.sig.ident.clone());
-            }
-            Role::Wake | Role::Migrate => {
-                let (slot, shapes) = if role == Role::Wake {
-                    attribute.meta.require_path_only()?;
-                    (&mut self.wake, ["(ctx)", "(ctx, id)", ""])
-                } else {
-                    self.drops.extend(only_drops(&attribute)?);
-                    let steps = "(ctx, from_version, cursor)";
-                    (&mut self.migrate, ["", "(ctx, from_version)", steps])
-                };
-                if slot.is_some() {
-                    return Err(repeated());
-                }
-                *slot = Some(Handler::parse(method, shapes)?);
+                self.wake = Some(Handler::parse(method)?);
             }
         }
         Ok(())
@@ -288,18 +251,11 @@ impl Command {
 }
 
 impl Handler {
-    /// `shapes` are the allowed parameter lists, by the number of parameters after the context.
-    fn parse(method: &mut ImplItemFn, shapes: [&str; 3]) -> Result<Self> {
-        let count = method.sig.inputs.len();
-        let fits = shapes
-            .iter()
-            .enumerate()
-            .any(|(index, shape)| !shape.is_empty() && count == index + 1);
-        if !fits || !takes_context(method, Role::Write)? {
-            let wanted: Vec<&str> = shapes.into_iter().filter(|one| !one.is_empty()).collect();
+    fn parse(method: &mut ImplItemFn) -> Result<Self> {
+        if method.sig.inputs.len() > 2 || !takes_context(method, Role::Write)? {
             return Err(Error::new(
                 method.sig.inputs.span(),
-                format!("this method takes {}", wanted.join(" or ")),
+                "this method takes (ctx) or (ctx, id)",
             ));
         }
         let parameters = parameters(method, 1)?;
@@ -342,7 +298,7 @@ fn take_role(attributes: &mut Vec<Attribute>) -> Result<Option<(Role, Attribute)
     match found.next() {
         Some(second) => Err(Error::new_spanned(
             second,
-            "a method is one of write, read, wake, step, response, invariant, may_see, may_change, migrate and migrate_key",
+            "a method is one of write, read, wake, step, response, invariant, may_see and may_change",
         )),
         None => Ok(first),
     }
@@ -359,8 +315,6 @@ fn role(path: &Path) -> Option<Role> {
         "invariant" => Some(Role::Invariant),
         "may_see" => Some(Role::MaySee),
         "may_change" => Some(Role::MayChange),
-        "migrate" => Some(Role::Migrate),
-        "migrate_key" => Some(Role::MigrateKey),
         _ => None,
     }
 }
@@ -422,13 +376,11 @@ fn parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Parameter>> {
         .collect()
 }
 
-/// The types of the parameters after the first `skip`, for a method that gets them from the state.
-pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<Vec<Type>> {
-    if skip == 0 && takes_context(method, Role::Write)? {
-        return Err(Error::new_spanned(
-            &method.sig.inputs[0],
-            "this method has no context: its result must depend only on what it converts",
-        ));
+/// The types of the parameters after the context, for a method that gets them from the state. A method without a context
+/// has none.
+pub(crate) fn parameters_after_context(method: &mut ImplItemFn) -> Result<Vec<Type>> {
+    if !takes_context(method, Role::Write)? {
+        return Ok(Vec::new());
     }
     method.attrs.push(parse_quote!(#[allow(
         clippy::needless_pass_by_value,
@@ -442,7 +394,7 @@ pub(crate) fn stored_parameters(method: &mut ImplItemFn, skip: usize) -> Result<
         )),
         FnArg::Typed(typed) => Ok(Type::clone(&typed.ty)),
     };
-    method.sig.inputs.iter().skip(skip).map(stored).collect()
+    method.sig.inputs.iter().skip(1).map(stored).collect()
 }
 
 /// The name by which the state refers to a method: its own, unless the attribute has `name = "…"`. `taken` are the other
@@ -500,14 +452,5 @@ fn command_name(literal: &LitStr) -> Result<String> {
             literal,
             "a command's name is made of lowercase letters, digits, dashes and underscores",
         ))
-    }
-}
-
-/// The types of the parameters after the context. A method without a context has none.
-pub(crate) fn parameters_after_context(method: &mut ImplItemFn) -> Result<Vec<Type>> {
-    if takes_context(method, Role::Write)? {
-        stored_parameters(method, 1)
-    } else {
-        Ok(Vec::new())
     }
 }

@@ -21,7 +21,6 @@ pub(crate) struct Arguments {
     pub(crate) groups: Vec<Path>,
     pub(crate) state_version: Option<LitInt>,
     pub(crate) reads: Vec<Expr>,
-    pub(crate) migrates: Vec<Expr>,
     pub(crate) watched: Vec<Expr>,
     pub(crate) databases: Option<Expr>,
     pub(crate) limits: Vec<Limit>,
@@ -151,9 +150,6 @@ impl Arguments {
         } else if path.is_ident("reads") {
             let list: ExprArray = meta.value()?.parse()?;
             self.reads = list.elems.into_iter().collect();
-        } else if path.is_ident("migrates") {
-            let list: ExprArray = meta.value()?.parse()?;
-            self.migrates = list.elems.into_iter().collect();
         } else if path.is_ident("watched") {
             let list: ExprArray = meta.value()?.parse()?;
             self.watched = list.elems.into_iter().collect();
@@ -185,7 +181,7 @@ impl Arguments {
             };
         } else {
             return Err(meta.error(
-                "expected name, version, summary, groups, tables, queries, topics, settings, calls, state_version, reads, migrates, watched, databases, limits, init, keeps_memory, not_passwords or errors",
+                "expected name, version, summary, groups, tables, queries, topics, settings, calls, state_version, reads, watched, databases, limits, init, keeps_memory, not_passwords or errors",
             ));
         }
         Ok(())

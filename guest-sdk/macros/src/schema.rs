@@ -9,7 +9,7 @@ use syn::{Fields, Ident, Member};
 use crate::methods::{Command, Methods};
 use crate::parameter::Parameter;
 use crate::plugin::{Arguments, Topic};
-use crate::{conversion, help, response, setting, step};
+use crate::{help, response, setting, step};
 
 /// The plugin's `DataInfo`.
 pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
@@ -36,9 +36,6 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
         },
     );
     let (calls, handlers) = (&arguments.calls, response::describe(methods));
-    let conversions = conversion::describe(methods);
-    let drops = &methods.drops;
-    let migrates_bytes = methods.migrate.is_some() || methods.migrate_key.is_some();
     quote! {
         ::hostd_sdk::schema::DataInfo {
             tables: &[#(#tables),*],
@@ -47,9 +44,6 @@ pub(crate) fn data(arguments: &Arguments, methods: &Methods) -> TokenStream {
             timer: #timer,
             calls: &[#(#calls),*],
             handlers: #handlers,
-            conversions: #conversions,
-            migrates_bytes: #migrates_bytes,
-            drops: &[#(#drops),*],
         }
     }
 }

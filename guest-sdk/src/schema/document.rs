@@ -1,16 +1,15 @@
 //! Writes the schema that a plugin exports. It leaves out what `describe` says.
 
 use super::json::{Json, hex};
-use super::{JobInfo, SettingInfo, Type, Types, stored};
+use super::{SettingInfo, Type, Types, stored};
 use crate::Watched;
 use crate::arguments::{ArgumentType, Errors};
-use crate::describe::{ArgumentInfo, CommandInfo, Kind, PluginInfo};
+use crate::describe::{ArgumentInfo, CommandInfo, Kind};
 use crate::invariants::InvariantInfo;
 use crate::migration;
 use crate::ownership::OwnershipInfo;
 use crate::plugin::Plugin;
 use crate::queries::QueryInfo;
-use crate::state::ConversionSubject;
 use crate::table::TableInfo;
 
 /// The schema as JSON.
@@ -75,25 +74,10 @@ pub(crate) fn document<P: Plugin>(types: &mut Types) -> String {
     if !ownership.is_empty() {
         list_ownership(&mut json, ownership);
     }
-    if !plugin.migrates.is_empty() {
-        conversions(&mut json, types, plugin);
-    }
-    if const { !P::OTHER_CONVERSIONS.is_empty() } {
-        json.key("other_conversions")
-            .array(P::OTHER_CONVERSIONS, |json, (name, from)| {
-                json.raw("{").key("name").text(name);
-                json.key("from")
-                    .array(from, |json, version| _ = json.number(*version))
-                    .append("}");
-            });
-    }
     json.key("strict").raw("true");
     if !P::NOT_PASSWORDS.is_empty() {
         json.key("not_passwords")
             .array(P::NOT_PASSWORDS, |json, name| _ = json.text(name));
-    }
-    if P::CONVERTS_ONLY_LISTED {
-        json.key("converts_only_listed").raw("true");
     }
     if plugin.watched.iter().any(|part| part.pieces.is_some()) {
         json.key("pieces").array(plugin.watched, pieces);
@@ -273,78 +257,4 @@ fn pieces(json: &mut Json, part: &Watched) {
     json.key("piece_bytes")
         .number(pieces.piece_bytes)
         .append("}");
-}
-
-fn conversions(json: &mut Json, types: &mut Types, plugin: &PluginInfo) {
-    json.key("conversions").raw("[");
-    for info in plugin.data.conversions {
-        conversion(
-            json,
-            info.from,
-            info.subject,
-            info.drops,
-            &(info.old)(types),
-        );
-    }
-    if plugin.data.migrates_bytes {
-        for job in plugin.data.jobs {
-            let from = versions_without_conversion(plugin, job);
-            if !from.is_empty() {
-                conversion(
-                    json,
-                    &from,
-                    ConversionSubject::Job(job.name),
-                    &[],
-                    &Type::Any,
-                );
-            }
-        }
-    }
-    if !plugin.data.drops.is_empty() {
-        json.raw("{")
-            .key("drops")
-            .texts(plugin.data.drops)
-            .append("}");
-    }
-    json.append("]");
-}
-
-/// The state versions for which no typed function converts these jobs.
-fn versions_without_conversion(plugin: &PluginInfo, job: &JobInfo) -> Vec<u32> {
-    let is_converted = |version: &u32| {
-        plugin.data.conversions.iter().any(|info| {
-            info.subject == ConversionSubject::Job(job.name)
-                && (info.from.is_empty() || info.from.contains(version))
-        })
-    };
-    let versions = plugin.migrates.iter().copied();
-    versions.filter(|version| !is_converted(version)).collect()
-}
-
-fn conversion(
-    json: &mut Json,
-    from: &[u32],
-    subject: ConversionSubject,
-    drops: &[&str],
-    old: &Type,
-) {
-    json.raw("{").key("from").array(from, |json, version| {
-        json.number(*version);
-    });
-    match subject {
-        ConversionSubject::Job(name) => json.key("job").text(name),
-        ConversionSubject::Table { name, join, into } => {
-            if join.is_empty() {
-                json.key("table").text(name);
-            } else {
-                // Without `table`, a hostd that cannot join does not take this for the table's conversion.
-                json.key("tables").texts(&[&[name], join].concat());
-            }
-            json.key("into").text(into)
-        }
-    };
-    if !drops.is_empty() {
-        json.key("drops").texts(drops);
-    }
-    json.key("old").ty(old).append("}");
 }

@@ -1,7 +1,6 @@
 //! The constants that the macros write for the schema.
 
 use super::{Type, Types};
-use crate::state::ConversionInfo;
 use crate::table::TableInfo;
 use crate::{Argument, IntoReply};
 
@@ -20,12 +19,6 @@ pub struct DataInfo {
     pub calls: &'static [&'static str],
     /// Its handlers of responses.
     pub handlers: &'static [HandlerInfo],
-    /// Its typed conversions of tables and jobs.
-    pub conversions: &'static [ConversionInfo],
-    /// Whether it has a migration that works on bytes, and so may convert anything.
-    pub migrates_bytes: bool,
-    /// The old tables and fields whose data that migration may lose.
-    pub drops: &'static [&'static str],
 }
 
 /// A topic with typed payloads.

@@ -8,7 +8,7 @@ use crate::schema::{Type, Types};
 use crate::{Access, Context, ReadOnly, ReadWrite, View};
 
 /// Declares the names and types of counters, cells, maps and lists. hostd refuses an upgrade that changes such a type, and
-/// takes one that renames or removes such a collection as breaking, unless `state_version` changes.
+/// takes one that renames or removes such a collection as breaking, unless a step of a migration does that.
 ///
 /// ```
 /// # use hostd_sdk::prelude::*;

@@ -18,7 +18,7 @@ use super::{
 use crate::{Access, Context, Random, ReadOnly, ReadWrite, Rejection, Result, Time, Timer, View};
 
 /// Length of the token. A job's row has the token, then the state.
-pub(super) const TOKEN_BYTES: usize = 16;
+const TOKEN_BYTES: usize = 16;
 
 /// The time of a job's timer while its step runs, so that the step sees its job as running. If the timer has changed
 /// afterwards, the step has started or cancelled its own job. It is not the last time, at which long delays end.
@@ -148,8 +148,6 @@ impl<S: StateValue> Job<'_, S, ReadWrite> {
     /// this state. To replace the state of a running job, cancel it first: otherwise the command fails.
     ///
     /// A step can start or cancel its own job. That replaces what it returns.
-    ///
-    /// Like a timer, a job cannot be started or cancelled during a migration, by a method with `#[migrate]`.
     pub fn start<Q: EncodeValue + ?Sized>(&self, state: &Q)
     where
         S: Borrow<Q>,

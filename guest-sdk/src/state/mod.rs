@@ -8,7 +8,6 @@
 
 mod borrowed;
 mod cell;
-mod convert;
 mod counter;
 mod declared;
 mod job;
@@ -23,9 +22,6 @@ mod serde;
 mod value;
 
 pub use cell::Cell;
-pub use convert::{Change, SameKey};
-#[doc(hidden)]
-pub use convert::{Collection, ConversionInfo, ConversionName, ConversionSubject, target_table};
 pub use counter::Counter;
 pub use declared::{Declarable, Declared};
 #[doc(hidden)]
@@ -53,9 +49,7 @@ enum Tag {
     Map = 3,
     List = 4,
     Job = 5,
-    Row = 6,
-    // 7 is for the entries of indexes, which the host writes.
-    Sequence = 8,
+    // 6 to 8 are for the rows, index entries and sequences of tables, which the host writes.
 }
 
 /// The key under which a collection of this name begins.
@@ -78,7 +72,7 @@ pub(crate) fn map_prefix(name: &[u8]) -> Vec<u8> {
 #[track_caller]
 fn unreadable(what: &str, key: &[u8]) -> ! {
     panic!(
-        "the state at key {} is no {what}; was the layout changed without a new state_version?",
+        "the state at key {} is no {what}; was the layout changed without a migration?",
         key.escape_ascii()
     );
 }

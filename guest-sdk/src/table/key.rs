@@ -104,10 +104,8 @@ impl<T: KeyField + ListItem> IndexField for Option<Vec<T>> {
     }
 }
 
-/// Appends a field of a primary key. It exists for its bound.
-pub fn write_primary<T: PrimaryKeyField>(field: &T, out: &mut Vec<u8>) {
-    field.write_key(out);
-}
+/// Compiles only for a type that a primary key can have.
+pub const fn require_primary<T: PrimaryKeyField>() {}
 
 /// Panics if a hand-written [`KeyField`] disagrees with the host: look-ups would miss the row.
 pub fn check_indexed<T: IndexField>(field: &T) {

@@ -143,9 +143,6 @@ pub trait Row: Value {
     /// Checks the fields of its key and indexes that have a hand-written [`KeyField`].
     #[doc(hidden)]
     fn __check_keys(&self);
-
-    #[doc(hidden)]
-    fn __write_primary_key(&self, out: &mut Vec<u8>);
 }
 
 /// A table that is in the plugin's schema. `#[plugin(tables = […])]` implements it. Do not implement it by hand: hostd
@@ -399,12 +396,6 @@ fn write(table: u32, mode: WriteMode, key: &[u8], row: &[u8]) -> Result<()> {
     let duplicate = buffer::write(table, mode, key, row);
     note_write(table);
     duplicate.map_or(Ok(()), |message| Err(Rejection::new("duplicate", message)))
-}
-
-/// The key and the value of a row in the state, for a migration.
-pub(crate) fn state_pair<R: Row>(row: &R) -> (Vec<u8>, Vec<u8>) {
-    let row = encode_row(row);
-    (tables::state_key(R::__ID, &row), row.to_vec())
 }
 
 fn encode_row<R: Row>(row: &R) -> Buffer {

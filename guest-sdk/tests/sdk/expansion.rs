@@ -68,11 +68,6 @@ impl Shapes {
         }
         Ok(())
     }
-
-    #[migrate]
-    fn migrate(_ctx: &Context, from_version: u32, cursor: &[u8]) -> Option<Vec<u8>> {
-        (cursor.len() < from_version as usize).then(|| [cursor, b"x"].concat())
-    }
 }
 
 pub(crate) struct More;
@@ -233,9 +228,6 @@ fn commands_describe_their_arguments() {
 fn handlers_are_called() {
     assert!(<Shapes as Guest>::wake(b"good".to_vec()).is_ok());
     assert!(<Shapes as Guest>::wake(b"bad".to_vec()).is_err());
-    let migrate = |cursor: &[u8]| <Shapes as Guest>::migrate(2, cursor.to_vec()).unwrap();
-    assert_eq!(migrate(b"").as_deref(), Some(b"x".as_slice()));
-    assert_eq!(migrate(b"xx"), None);
 }
 
 #[derive(Debug, PartialEq, hostd_sdk::StateValue)]

@@ -60,7 +60,7 @@ impl Argument for Odd {
 
 struct Shop;
 
-#[plugin(name = "shop", tables = [Order], topics = [sold: Order], state_version = 3, migrates = [1, 2])]
+#[plugin(name = "shop", tables = [Order], topics = [sold: Order], state_version = 3)]
 impl Shop {
     /// Buys.
     #[write(rejects = ["closed"])]
@@ -111,16 +111,6 @@ impl Shop {
     fn purge(_ctx: &Context, _show: String, _progress: Progress) -> Option<Progress> {
         None
     }
-
-    #[migrate_key(job = "purge", from = 1)]
-    fn progress(row: u32) -> Progress {
-        Progress::At { row }
-    }
-
-    #[migrate_key]
-    fn rest(_from: u32, key: Vec<u8>, value: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
-        (key, value)
-    }
 }
 
 struct Plain;
@@ -164,7 +154,6 @@ fn the_schema_has_commands_and_data() {
         r#""indexes":[{"name":"by_ticket","fields":["ticket"],"unique":true}],"watchable":true}]"#,
         r#""topics":[{"name":"sold","payload":{"ref":"Order"}}]"#,
         r#""jobs":[{"name":"purge","key":"text","state":{"ref":"Progress"}}],"timer":"u64""#,
-        r#""conversions":[{"from":[1],"job":"purge","old":"u32"},{"from":[2],"job":"purge","old":"any"}]"#,
         r#""Outcome":{"enum":[{"name":"sold"},{"name":"sold_out"}]}"#,
         r#""TaggedU64":{"record":[{"name":"tag","type":"text","summary":"Says \u0022what\u0022."},"#,
         r#"{"packed_enum":[{"name":"begun"},{"name":"at","type":{"packed_record":[{"name":"row","type":"u32"}]}}]}"#,

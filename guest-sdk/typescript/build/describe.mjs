@@ -38,8 +38,9 @@ export function storeDescription(engine, { description, schema, watched, waiting
       ...text(description.summary),
       description.stateVersion,
       ...list(description.reads.map((version) => [version])),
-      ...list(description.migrates.map((version) => [version])),
-      Number(description.migratesByKey),
+      // The plugin migrates from no schema version, and not by key.
+      ...list([]),
+      0,
       ...list(commands),
     ]),
     schemaResult: words(text(JSON.stringify(schema))),

@@ -207,19 +207,9 @@
   (call $push-word (local.get $id) (local.get $size))
   (call $finish (call $call (i32.const 2) (global.get $UNDEFINED))))
 
-(func $version (param $version i32) (result i64)
-  (call $JS_NewNumber (global.get $context) (f64.convert_i32_u (local.get $version))))
-
-(func (export "migrate") (param $from i32) (param $cursor i32) (param $size i32) (result i32)
-  (local $next i64)
-  (call $reserve-words (i32.const 1))
-  (call $push-word (local.get $cursor) (local.get $size))
-  (if (i64.ne (local.tee $next (call $call (i32.const 3) (call $version (local.get $from)))) (global.get $NULL))
-    (then
-      (i32.store offset=4 (global.get $result) (call $length (local.get $next)))
-      (if (i32.load offset=4 (global.get $result))
-        (then (call $lower-item (local.get $next) (i32.const 0) (i32.add (global.get $result) (i32.const 8)))))))
-  (call $finish (local.get $next)))
+;; hostd calls this only for a plugin that lists schema versions from which it migrates.
+(func (export "migrate") (param i32 i32 i32) (result i32)
+  (unreachable))
 
 (func (export "migrate-key") (param $from i32) (param $key i32) (param $key-size i32) (param $value i32) (param $size i32)
   (result i32)
@@ -227,6 +217,6 @@
   (call $reserve-words (i32.const 2))
   (call $push-word (local.get $key) (local.get $key-size))
   (call $push-word (local.get $value) (local.get $size))
-  (if (i64.ne (local.tee $pairs (call $call (i32.const 4) (call $version (local.get $from)))) (global.get $NULL))
+  (if (i64.ne (local.tee $pairs (call $call (i32.const 4) (global.get $UNDEFINED))) (global.get $NULL))
     (then (call $set-result-list (i32.shr_u (call $lower-items (local.get $pairs)) (i32.const 1)))))
   (call $finish (local.get $pairs)))

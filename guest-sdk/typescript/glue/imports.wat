@@ -90,7 +90,6 @@
 (import "hostd:plugin/tables@0.1.0" "put" (func $tables.put (param i32 i32 i32 i32)))
 (import "hostd:plugin/tables@0.1.0" "query" (func $tables.query (param i32 i32 i32 i32 i32 i32 i32 i32 i32 i32)))
 (import "hostd:plugin/tables@0.1.0" "replace" (func $tables.replace (param i32 i32 i32 i32 i32 i32)))
-(import "hostd:plugin/tables@0.1.0" "state-key" (func $tables.state-key (param i32 i32 i32 i32)))
 (import "hostd:plugin/tables@0.1.0" "take-overflow" (func $tables.take-overflow (param i32)))
 (import "hostd:plugin/tables@0.1.0" "write-in-buffer" (func $tables.write-in-buffer (param i32 i32 i32 i32) (result i32)))
 (import "hostd:plugin/timer@0.1.0" "cancel" (func $timer.cancel (param i32 i32)))

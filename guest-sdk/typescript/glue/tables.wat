@@ -196,7 +196,3 @@
 (func (export "native:keyText") (param i32 i64 i32) (param $arguments i32) (result i64)
   (call $tables.key-text (i32.load (local.get $arguments)) (call $bytes (i64.load offset=8 (local.get $arguments))) (global.get $returned))
   (call $new-string (call $returned-list (i32.const 0))))
-
-(func (export "native:stateKey") (param i32 i64 i32) (param $arguments i32) (result i64)
-  (call $tables.state-key (i32.load (local.get $arguments)) (call $bytes (i64.load offset=8 (local.get $arguments))) (global.get $returned))
-  (call $new-bytes (call $returned-list (i32.const 0))))

@@ -16,14 +16,6 @@ export { type Invariant, type InvariantOptions, type InvariantView, invariant } 
 export { type Job, type JobKind, type JobOptions, type JobStatus, type ReadJob, job } from "./job";
 export type { LoginOptions } from "./logins";
 export { type Change, type MayChangeOptions, type MaySeeOptions, type OwnershipCheck, mayChange, maySee } from "./ownership";
-export {
-  type Conversion,
-  type ConversionOptions,
-  type Pair,
-  type TableConversionOptions,
-  convertJob,
-  convertTable,
-} from "./migration";
 export type { Endpoint, Method, Path, RequestOptions } from "./outbox/endpoint";
 export { type Handler, type HandlerOptions, handler } from "./outbox/handler";
 export type { Pending, PendingRequest } from "./outbox/pending";

@@ -15,7 +15,7 @@ import { dueTime, timeAfter } from "./time";
 import { type Type, plain, t } from "./types";
 
 export const JOB = 5;
-export const TOKEN_BYTES = 16;
+const TOKEN_BYTES = 16;
 
 /**
  * The time of a job's timer while its step runs, so that the step sees its job as running. If the timer has changed

@@ -122,7 +122,6 @@ export interface Native {
   runQuery(this: void, id: number, args: Uint8Array): Uint8Array;
   isCursor(this: void, text: Uint8Array): boolean;
   keyText(this: void, id: number, key: Uint8Array): string;
-  stateKey(this: void, id: number, row: Uint8Array): Uint8Array;
 
   get(this: void, key: Uint8Array): Uint8Array | undefined;
   put(this: void, key: Uint8Array, value: Uint8Array): void;

@@ -2,11 +2,9 @@
 
 import type { Bytes } from "./bytes";
 import type { Callee } from "./calls/callee";
-import type { Awaitable, Command } from "./command";
-import type { Context } from "./context";
+import type { Command } from "./command";
 import type { Invariant } from "./invariant";
 import type { JobKind } from "./job";
-import { type Conversion, type Pair, checkConversions } from "./migration";
 import { checkSpelling } from "./options";
 import type { Handler } from "./outbox/handler";
 import type { OwnershipCheck } from "./ownership";
@@ -79,23 +77,10 @@ export interface PluginOptions {
   /** Has no effect, because every plugin is strict. */
   strict?: true;
 
-  /** The version of its stored data; 1 by default. Raise it if the code cannot read the old data. */
+  /** The version of its stored data; 1 by default. A version that does not know it cannot take over. */
   stateVersion?: number;
   /** Other state versions that it can use as they are. */
   reads?: readonly number[];
-  /** State versions that it converts, either with `conversions` and `migrateKey`, or with `migrate`. */
-  migrates?: readonly number[];
-  /** Migrates tables and jobs key by key, while writes go on. Other data stay as they are. */
-  conversions?: readonly Conversion[];
-  /** Gets each key that no conversion has, and returns what it becomes. The result must depend only on the parameters. */
-  migrateKey?(this: void, from: number, key: Uint8Array, value: Uint8Array): readonly Pair[];
-  /**
-   * Migrates a copy of all data, while writes wait. To work in steps, return a cursor: the next step gets it, and the
-   * first gets an empty one.
-   */
-  migrate?(this: void, context: Context, from: number, cursor: Uint8Array): Awaitable<Bytes | undefined | void>;
-  /** What `migrate` or `migrateKey` loses on purpose, as `drops` of `convertTable`. */
-  drops?: readonly string[];
 }
 
 const OPTIONS = {
@@ -121,11 +106,6 @@ const OPTIONS = {
   strict: true,
   stateVersion: true,
   reads: true,
-  migrates: true,
-  conversions: true,
-  migrateKey: true,
-  migrate: true,
-  drops: true,
 };
 
 /** A plugin. It is the default export of the module that `main` in package.json names. */
@@ -136,16 +116,7 @@ export class Plugin {
 
 /** Declares the plugin: `export default plugin({ … })`. */
 export function plugin(options: PluginOptions): Plugin {
-  const { migrates = [], conversions = [], migrateKey, migrate } = checkSpelling("a plugin", options, OPTIONS);
-  const isByKey = conversions.length > 0 || migrateKey !== undefined;
-  if (isByKey && migrate) throw new TypeError("a plugin has either `migrate`, or `conversions` and `migrateKey`");
-  if (migrates.length > 0 !== (isByKey || migrate !== undefined)) {
-    throw new TypeError("a migration needs both `migrates`, and one of `conversions`, `migrateKey` and `migrate`");
-  }
-  if (options.drops?.length && !migrate && !migrateKey) {
-    throw new TypeError("`drops` of a plugin is for `migrate` and `migrateKey`; move it into `convertTable`");
-  }
-  checkConversions(conversions, migrates);
+  checkSpelling("a plugin", options, OPTIONS);
   const names = (options.handlers ?? []).map(({ name }) => name);
   const twice = names.find((name, index) => names.indexOf(name) !== index);
   if (twice) throw new TypeError(`two handlers have the name '${twice}'`);

@@ -20,9 +20,6 @@ export interface MigrationFunction {
   run(this: void, row: never): readonly unknown[];
 }
 
-/** The state version with which hostd runs such a function: see `migration_functions` in docs/reference/schema.md. */
-export const FUNCTION_CALL = 0xffff_ffff;
-
 /** The functions of all steps, in the order of the schema. */
 export const stepFunctions: (MigrationFunction & { step: string })[] = [];
 
@@ -48,7 +45,7 @@ export const migration = {
   up: /* @__PURE__ */ converting("up"),
   /** Converts each row back in a rollback. `undefined` deletes the row. */
   down: /* @__PURE__ */ converting("down"),
-  /** Makes any number of rows of a new table from each row of the step's `fill_from`. */
+  /** Makes any number of rows of a table from each row of the step's `fill_from`. */
   fill,
 };
 

@@ -65,7 +65,6 @@ test("a declaration that cannot work is refused", () => {
   assert.throws(() => t.record({ ["__proto__"]: t.text }), /another name/);
   assert.throws(() => t.record({ constructor: t.text.optional() }), /another name/);
   assert.throws(() => parse({ valueOf: t.flag("V") }, ""), /another name/);
-  assert.throws(() => plugin({ commands: {}, migrates: [1] }), /needs both/);
 });
 
 test("a plugin without tables does not import them, and takes cursors for its callees", () => {

@@ -74,7 +74,6 @@ const native: Partial<Native> = {
   hasRow: () => false,
   deleteRow: () => undefined,
   nextId: () => 1n,
-  stateKey: (id) => new TextEncoder().encode(String(id)),
   now: () => NOW,
   date: () => NOW + 1_000_000_000n,
 };

@@ -231,6 +231,10 @@ pub const VERSION_MOVE_PAUSE: u32 = 17;
 /// a target. It stops if it would lose a value, and what it sets aside comes back with a deploy.
 pub const VERSION_CHANGES: u32 = 17;
 
+/// Steps also migrate jobs, counters, cells, maps, lists and plain keys. A job that a migration has
+/// moved cannot be started twice either.
+pub const VERSION_COLLECTION_STEPS: u32 = 17;
+
 /// A migration that meets duplicates goes on, and lists them when it fails.
 pub const VERSION_LISTED_DUPLICATES: u32 = 17;
 

@@ -129,7 +129,7 @@ impl Language {
     }
 
     /// The declaration that a plugin uses this schema version as it is.
-    pub(crate) fn reads(self, version: u32) -> String {
+    pub fn reads(self, version: u32) -> String {
         self.choose(
             format!("`reads = [{version}]`"),
             format!("`Reads: []uint32{{{version}}}`"),

@@ -38,6 +38,7 @@ mod migration;
 mod named;
 mod nested;
 mod ownership;
+mod packed;
 mod passwords;
 mod paths;
 mod pieces;

@@ -1,5 +1,6 @@
-//! `hostctl migration`: the named steps that change a plugin's tables.
+//! `hostctl migration`: the named steps that change a plugin's data.
 
+mod adopt;
 mod new;
 mod squash;
 mod status;
@@ -14,12 +15,14 @@ Examples:
   hostctl migration status         show which steps the cluster has run
   hostctl migration squash cents   merge the steps up to this one")]
 pub(crate) enum Command {
-    /// Write the step that leads to the plugin's current tables
+    /// Write the step that leads to the plugin's current tables and collections
     New(new::New),
     /// Show which steps the cluster has run, and which are pending
     Status(status::Status),
     /// Replace old steps by one that creates their tables
     Squash(squash::Squash),
+    /// Move a project from conversions to steps
+    Adopt(adopt::Adopt),
 }
 
 pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
@@ -27,5 +30,6 @@ pub(crate) fn run(global: &Global, command: Command) -> Result<(), Exit> {
         Command::New(new) => new::run(global, &new),
         Command::Status(status) => status::run(global, &status),
         Command::Squash(squash) => squash::run(global, &squash),
+        Command::Adopt(adopt) => adopt::run(global, &adopt),
     }
 }

@@ -8,21 +8,21 @@ use hostd_project::steps::Steps;
 use hostd_protocol::text;
 use hostd_schema::Schema;
 use hostd_schema::steps::generate::{self, Draft, Question, Refusal, Request};
-use hostd_schema::steps::{self, Step, TableAction};
+use hostd_schema::steps::{self, Step, TableAction, TableChange};
 use serde_json::{Value, json};
 
-use crate::args::{Format, Global};
+use crate::args::Global;
 use crate::exit::Exit;
 use crate::plugin::{package, schema};
 use crate::{files, output};
 
 /// The name of the step that `--from` writes.
-const INITIAL: &str = "initial";
+pub(super) const INITIAL: &str = "initial";
 
 /// The most bytes of a file with seed rows. They become a part of the component.
 const SEED_BYTES_MAX: u64 = 16 << 20;
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(after_help = "\
 Examples:
   hostctl migration new initial             record all tables
@@ -31,9 +31,12 @@ Examples:
   hostctl migration new city --convert orders --lookup customers.city
   hostctl migration new ledger --fill ledger=accounts
   hostctl migration new plans --seed plans=plans.json
+  hostctl migration new ids --rename counter/next=counter/ids
 
 Builds the plugin, compares its tables with those that its steps have recorded, and writes migrations/NUMBER_NAME.json. A changed \
-type or a new required field also gets a file with code to finish. Only --from NAME needs a server.")]
+type or a new required field also gets a file with code to finish. Only --from NAME needs a server.
+
+A collection counts as a table with the name job/NAME, counter/NAME, cell/NAME, map/NAME, list/NAME or plain/keys.")]
 pub(crate) struct New {
     /// Name of the step: lowercase letters, digits and _
     name: String,
@@ -62,7 +65,7 @@ pub(crate) struct New {
     #[arg(long, value_name = "TABLE")]
     convert: Vec<String>,
 
-    /// Write code that fills a new table from the rows of another
+    /// Write code that makes rows of a table from those of another
     #[arg(long, value_name = "TABLE=SOURCE", value_parser = pair)]
     fill: Vec<(String, String)>,
 
@@ -92,7 +95,23 @@ fn split(text: &str, separator: char) -> Result<(String, String), String> {
     Ok((first.to_owned(), second.to_owned()))
 }
 
+/// The steps that were written, for programs and for people.
+#[derive(Default)]
+pub(super) struct Written {
+    pub(super) documents: Vec<Value>,
+    pub(super) lines: Vec<String>,
+}
+
 pub(super) fn run(global: &Global, arguments: &New) -> Result<(), Exit> {
+    let Written { documents, lines } = write(global, arguments)?;
+    Ok(output::result(
+        global.output,
+        &json!({"steps": documents}),
+        &lines.join("\n"),
+    )?)
+}
+
+pub(super) fn write(global: &Global, arguments: &New) -> Result<Written, Exit> {
     let (project, name) = (Steps::read(&arguments.dir)?, &*arguments.name);
     project.check_name(name)?;
     let request = arguments.request()?;
@@ -139,13 +158,19 @@ pub(super) fn run(global: &Global, arguments: &New) -> Result<(), Exit> {
     } else if steps.is_empty() {
         lines.push("If the tables have changed since the last deploy, delete this file and add --from PLUGIN.".into());
     }
-    Ok(match global.output {
-        Format::Text => output::lines(&lines.join("\n")),
-        Format::Json => output::json(&json!({"steps": documents})),
-    }?)
+    Ok(Written { documents, lines })
 }
 
 impl New {
+    /// The command without options.
+    pub(super) fn named(name: &str, dir: &Path) -> Self {
+        Self {
+            name: name.to_owned(),
+            dir: dir.to_owned(),
+            ..Self::default()
+        }
+    }
+
     fn request(&self) -> Result<Request, Exit> {
         let mut request = Request {
             renames: self.rename.iter().cloned().collect(),
@@ -243,8 +268,11 @@ fn way_back(step: &Step) -> (bool, String) {
     let is_removed = |name: &&String| {
         (step.tables.iter()).any(|it| it.table == **name && it.action == TableAction::Remove)
     };
+    let adds_rows = |it: &&TableChange| it.fill_from.is_some() && it.action != TableAction::Create;
     let reason = if step.tables.iter().any(|it| it.action == TableAction::Erase) {
         Some("it deletes the rows of a table".into())
+    } else if let Some(change) = step.tables.iter().find(adds_rows) {
+        Some(format!("it adds rows to {}", change.table))
     } else {
         sources
             .find(is_removed)

@@ -110,7 +110,7 @@ impl Compatibility {
                 }
                 Some(state) => format!(
                     "it is also not written for the state's version {state}, so upgrade to a version that reads {state}, or \
-                     restore a snapshot. --allow-breaking helps only if {version} declares that it reads or migrates that state"
+                     restore a snapshot. --allow-breaking helps only if {version} declares that it reads that state"
                 ),
             };
             let message = format!(

@@ -218,6 +218,7 @@ const USES: &str = "
     plugin check ticket.wasm
     plugin world wit
     !migration new first --dir none
+    !migration adopt --dir none
     !migration status --plugin none
     !migration squash none --dir votes
     deploy app --yes

@@ -1,4 +1,4 @@
-//! Splits `users` into `members` and `phones`, and merges `issues`, their `bodies` and `archive` into `tickets`.
+//! A project of hostd 0.7. `hostctl migration adopt` removes its conversions, and the test then gives it the steps in `steps`.
 
 use std::time::Duration;
 

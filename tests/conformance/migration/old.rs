@@ -1,4 +1,5 @@
-//! The version that `new.rs`, `new.go` and `new.ts` migrate from. `tests/sdks.rs` builds each in a template.
+//! The version from which `new.rs`, `new.go` and `new.ts` migrate with the steps in `steps`.
+//! `tests/sdks.rs` builds each in a template.
 
 use hostd_sdk::Argument as _;
 use hostd_sdk::prelude::*;
@@ -31,19 +32,11 @@ struct Archived {
     title: String,
 }
 
-#[derive(Record)]
-#[table(name = "bodies")]
-struct Body {
-    #[key]
-    id: u64,
-    text: String,
-}
-
 struct Tracker;
 
-#[plugin(tables = [User, Issue, Archived, Body])]
+#[plugin(state_version = 2, tables = [User, Issue, Archived])]
 impl Tracker {
-    /// Adds users, the issues 1 and 2, and the archived issue 3. Starts the walk.
+    /// Adds users, the issues 1 and 2, and the archived issue 3. Starts both jobs.
     #[write]
     fn fill(ctx: &Context, users: u32) -> Result<()> {
         for _ in 0..users {
@@ -58,6 +51,7 @@ impl Tracker {
         }
         let (id, title) = (archive.next_id(), "closed".into());
         ctx.job(Self::WALK, &()).start("");
+        ctx.job(Self::OWN, "old").start_after(Duration::from_hours(1), "abc");
         archive.put(&Archived { id, title })
     }
 
@@ -73,10 +67,10 @@ impl Tracker {
         })
     }
 
-    /// Writes the body of an issue.
-    #[write]
-    fn body(ctx: &Context, id: u64, text: String) -> Result<()> {
-        ctx.table::<Body>().put(&Body { id, text })
+    /// The state counts the steps in letters.
+    #[step]
+    fn own(_: &Context, _how: String, state: String) -> Option<String> {
+        Some(state)
     }
 
     #[step]

@@ -1,5 +1,7 @@
 //! Plugins in Go and TypeScript, from an empty directory outside of this checkout to a running cluster.
 
+#[path = "sdks/adopt.rs"]
+mod adopt;
 #[path = "sdks/model.rs"]
 mod model;
 #[path = "sdks/probes.rs"]
@@ -196,87 +198,6 @@ fn nested_calls_pass_records_and_failures_through_all_languages() -> Result<()> 
     // The orders of the calls that failed are gone, and the plugin that trapped runs again.
     assert_eq!(reply("call", 5)?, placed(2));
     Ok(())
-}
-
-/// Builds a file of `tests/conformance/migration` as the source of a new plugin.
-fn tracker(place: &Path, language: &str, source: &str, file: &str) -> Result<Vec<u8>> {
-    let (root, directory) = (workspace_root(), place.join(language));
-    if !directory.exists() {
-        let sdk = root.to_string_lossy();
-        let mut words = vec!["new", language, "--name", "tracker", "--lang", language];
-        if language == "rust" {
-            words.extend(["--sdk", &sdk]);
-        }
-        plugin(place, &words)?;
-    }
-    let code = std::fs::read(root.join("tests/conformance/migration").join(file))?;
-    std::fs::write(directory.join(source), code)?;
-    Ok(std::fs::read(build(&directory, place)?)?)
-}
-
-#[test]
-fn tables_are_split_and_merged_online_and_jobs_go_on_in_all_languages() -> Result<()> {
-    if !has(&[GO.tool, TYPESCRIPT.tool]) {
-        return Ok(());
-    }
-    let place = TempDir::new()?;
-    let old = tracker(place.path(), "rust", "src/lib.rs", "old.rs")?;
-    let manifest = place.path().join("rust/Cargo.toml");
-    let with_rand =
-        std::fs::read_to_string(&manifest)? + "[dependencies.rand]\nversion = \"0.10\"\n";
-    std::fs::write(manifest, with_rand)?;
-    for (language, source, file) in [
-        ("rust", "src/lib.rs", "new.rs"),
-        (GO.name, GO.source, "new.go"),
-        (TYPESCRIPT.name, TYPESCRIPT.source, "new.ts"),
-    ] {
-        println!("migrating to {file}");
-        let mut host = Host::new(&old);
-        migrates_beside_writes(&mut host, &tracker(place.path(), language, source, file)?);
-        a_step_decides_about_its_own_job(&mut host);
-    }
-    Ok(())
-}
-
-fn migrates_beside_writes(host: &mut Host, new: &[u8]) {
-    host.call("fill", &["1100"]).unwrap();
-    host.call("body", &["1", "draft"]).unwrap();
-    assert_eq!(host.advance(Duration::from_nanos(1)), 1);
-    host.begin_upgrade(new).unwrap();
-    assert_eq!(host.migrate_some(), Ok(true));
-    // These rows are converted again, by the same instance and by a new one, and must get the same tokens.
-    host.call("user", &["1", "bob"]).unwrap();
-    host.restart();
-    host.call("user", &["3", "user3a"]).unwrap();
-    host.call("user", &["1", "ada"]).unwrap();
-    host.call("body", &["1", "edited"]).unwrap();
-    while host.migrate_some().unwrap() {}
-    assert_eq!(host.advance(Duration::from_secs(1)), 10);
-    let report = "ada +1; 1100 tokens, 550 phones, 1100 walked; next 1101 1101 4; closed: first:edited second:";
-    assert_eq!(host.call("report", &[]), Ok(Reply::Text(report.into())));
-}
-
-fn a_step_decides_about_its_own_job(host: &mut Host) {
-    // The states that the steps get within a minute, and within the next hour.
-    for (action, expected) in [
-        ("delay", ["0", "1"]),
-        ("restart", ["01", ""]),
-        ("cancel", ["0", ""]),
-    ] {
-        for how in [action, &format!("{action}-done")] {
-            host.call("begin", &[how]).unwrap();
-            let states = [60, 3600].map(|seconds| -> String {
-                host.advance(Duration::from_secs(seconds));
-                let events = host.events();
-                events
-                    .iter()
-                    .map(|event| char::from(event.payload[0]))
-                    .collect()
-            });
-            assert_eq!(states, expected, "{how}");
-            assert_eq!((host.next_timer(), host.failed_timers()), (None, vec![]));
-        }
-    }
 }
 
 /// Runs a script on a fixture in Rust, and on the fixture of each other language that has twins of its commands.

@@ -66,6 +66,8 @@ pub(crate) struct Fixtures {
     pub(crate) audited: Vec<Arc<[u8]>>,
     /// The commits of the plugin `books`, in runs with steps.
     pub(crate) books: Vec<Arc<crate::workloads::steps::Commit>>,
+    /// Both versions of the plugin `poll`, in runs with the workload `collections`.
+    pub(crate) polls: Vec<Arc<[u8]>>,
     /// The later versions of the plugin `sales`, in runs with references.
     pub(crate) sales: Vec<Arc<[u8]>>,
     /// Both versions of the plugin `members`, in runs with the workload `indexes`.
@@ -145,6 +147,7 @@ impl Fixtures {
             jwt: None,
             audited: Vec::new(),
             books: Vec::new(),
+            polls: Vec::new(),
             sales: Vec::new(),
             members: Vec::new(),
             beats: Vec::new(),

@@ -314,6 +314,9 @@ fn run_one(arguments: OneArguments) -> Result<bool> {
     if load.contains(&Chosen::Steps) {
         workloads::steps::prepare(&mut fixtures)?;
     }
+    if load.contains(&Chosen::Collections) {
+        workloads::collections::prepare(&mut fixtures, plugins)?;
+    }
     if load.contains(&Chosen::References) {
         workloads::references::prepare(&mut fixtures, plugins)?;
     }

@@ -214,6 +214,11 @@ runs! {
             &[at_least(8, "steps run"), at_least(4, "steps taken back"), at_least(5, "writes beside steps")],
         )],
     };
+    steps_convert_collections_beside_writes: Run {
+        hint: 1,
+        faults: "kill,transfer",
+        load: &[("collections", &[at_least(4, "switches of collections"), at_least(2, "writes beside collections")])],
+    };
     audits_and_verdicts_withstand_faults: Run {
         hint: 2,
         faults: "kill,transfer,store-outage",

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use hostd_codegen::StepSource;
-use hostd_plugin_build::Language;
 use hostd_plugin_build::steps::{self as files, DIRECTORY, StepFiles, UNFINISHED};
+use hostd_plugin_build::{Language, conversions};
 use hostd_schema::steps::Step;
 use hostd_schema::steps::generate::{self, Draft};
 
@@ -148,6 +148,46 @@ impl Steps {
             step: generate::squash(&self.steps[..=last]).map_err(usage)?,
         })
     }
+}
+
+/// A source from which conversions were removed.
+#[derive(Debug)]
+pub struct Edited {
+    /// Its path.
+    pub file: PathBuf,
+    /// The file that has its old text.
+    pub original: PathBuf,
+    /// The old numbers of the lines at which something was removed.
+    pub lines: Vec<usize>,
+}
+
+/// Removes the conversions of an SDK before 0.8 from the sources of the plugin in a directory.
+pub fn remove_conversions(project: &Path) -> Result<Vec<Edited>, Error> {
+    let found = conversions::find(project, sdk::language(project)?);
+    let found =
+        found.map_err(|error| usage(format!("cannot read {}: {error}", project.display())))?;
+    let original = |it: &conversions::Found| it.file.with_added_extension("orig");
+    if let Some(taken) = found.iter().map(original).find(|it| it.exists()) {
+        return Err(usage(format!(
+            "{} exists; move it away, so that it is not overwritten",
+            taken.display()
+        )));
+    }
+    let mut all = Vec::new();
+    for found in found {
+        let (original, file) = (original(&found), found.file);
+        fs::copy(&file, &original)
+            .map_err(|error| usage(format!("cannot write {}: {error}", original.display())))?;
+        write_file(&file, found.remaining.as_bytes())?;
+        let [file, original] =
+            [file, original].map(|it| it.strip_prefix(".").unwrap_or(&it).to_owned());
+        all.push(Edited {
+            file,
+            original,
+            lines: found.lines,
+        });
+    }
+    Ok(all)
 }
 
 impl Squashed {

@@ -135,7 +135,7 @@ pub(super) const ROTATING: &[Check] = &[
         "host/gateway/src/call host/gateway/src/sites.rs host/hostd/src/dev host/hostd/src/service/deploy.rs \
          host/machine/src/deploy host/machine/src/plugins host/machine/src/sandbox host/machine/src/sites host/machine/src/time \
          hostctl/src/deploy plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries \
-         tests/fixtures",
+         tests/converting tests/fixtures",
     ),
     check(&planted("planted-7"), PLANTED),
     check(

@@ -69,9 +69,6 @@ func Sum(*Selection, []byte) []byte                    { panic(absent) }
 func IsCursor(string) bool                             { panic(absent) }
 func KeyText(uint32, []byte) []byte                    { panic(absent) }
 
-// StateKey is set by the tests of migrations.
-var StateKey func(table uint32, row []byte) []byte
-
 // memory stands in for that of WebAssembly, so that tests can make and read tokens.
 var memory = []byte{0}
 

@@ -80,13 +80,6 @@ func KeyText(table uint32, key []byte) []byte {
 	return Import(result.words[0], result.words[1])
 }
 
-// StateKey returns the key of a row in the state.
-func StateKey(table uint32, row []byte) []byte {
-	Release()
-	tablesStateKey(table, view(row), unsafe.Pointer(&result))
-	return Import(result.words[0], result.words[1])
-}
-
 // HasRow says whether there is a row with a key.
 func HasRow(table uint32, key []byte) bool { return tablesContains(table, view(key)) }
 
@@ -159,10 +152,6 @@ func tablesDelete(table uint32, key string, result unsafe.Pointer)
 //go:wasmimport hostd:plugin/tables@0.1.0 key-text
 //go:noescape
 func tablesKeyText(table uint32, key string, result unsafe.Pointer)
-
-//go:wasmimport hostd:plugin/tables@0.1.0 state-key
-//go:noescape
-func tablesStateKey(table uint32, row string, result unsafe.Pointer)
 
 //go:wasmimport hostd:plugin/tables@0.1.0 contains
 //go:noescape

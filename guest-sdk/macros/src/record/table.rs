@@ -162,8 +162,8 @@ impl<'fields> Table<'fields> {
         let key_fields = key_types
             .clone()
             .rfold(quote!(()), |rest, ty| quote!((#ty, #rest)));
-        let key_writes = self.key.iter().map(|Field { member, ty, .. }| {
-            quote_spanned!(ty.span() => ::hostd_sdk::__private::__sdk::write_primary::<#ty>(&self.#member, out);)
+        let key_bounds = self.key.iter().map(|Field { ty, .. }| {
+            quote_spanned!(ty.span() => ::hostd_sdk::__private::__sdk::require_primary::<#ty>();)
         });
         let indexed = self.indexes.iter().flat_map(|index| &index.fields);
         let members = self.key.iter().chain(indexed).map(|field| &field.member);
@@ -189,11 +189,8 @@ impl<'fields> Table<'fields> {
                 type KeyFields = #key_fields;
                 type __Columns = __Columns;
 
-                fn __write_primary_key(&self, out: &mut ::std::vec::Vec<u8>) {
-                    #(#key_writes)*
-                }
-
                 fn __check_keys(&self) {
+                    #(#key_bounds)*
                     #(::hostd_sdk::__private::__sdk::check_indexed(&self.#members);)*
                 }
             }

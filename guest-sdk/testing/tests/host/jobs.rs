@@ -146,13 +146,18 @@ fn a_job_continues_during_and_after_a_migration_of_its_state() {
     let mut host = poll();
     host.call("start", &["a", "4"]).unwrap();
     host.advance(STEP);
-    // Plain keys come after those of jobs, so the first step of the migration passes the job.
-    host.call("fill", &["1000"]).unwrap();
+    // These come later, so the migration goes on after it has passed the job.
+    host.set_checkpoints(false);
+    for number in 0..1000 {
+        host.call("start", &[&format!("z{number}"), "1"]).unwrap();
+    }
     host.begin_upgrade(&fixture("poll-typed")).unwrap();
     assert_eq!(host.migrate_some(), Ok(true));
     host.advance(STEP);
     while host.migrate_some().unwrap() {}
     assert_eq!(status(&mut host, "a"), "Running(2) 7");
+    let again = host.call("start", &["a", "9"]).unwrap_err();
+    assert!(again.message.contains("is running"), "{again}");
     host.advance(SECOND);
     assert_eq!(status(&mut host, "a"), "Idle 10");
 }

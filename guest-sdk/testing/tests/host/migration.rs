@@ -49,8 +49,11 @@ fn a_value_of_another_type_fails_the_migration_and_the_old_version_continues() {
     host.call("vote", &["0", "3", "5"]).unwrap();
     host.call("spoil", &["1"]).unwrap();
     let reason = host.upgrade(&fixture("poll-typed")).unwrap_err();
-    let expected = "the map 'votes' has a value that is not of the type i64";
-    assert!(reason.contains(expected), "{reason}");
+    let expected = "map/votes has an entry of another type";
+    assert!(
+        reason.contains(expected) && reason.contains("at map/votes/1"),
+        "{reason}"
+    );
 
     host.call("forget", &["1"]).unwrap();
     assert_eq!(host.upgrade(&fixture("poll-typed")), Ok(()));
@@ -61,7 +64,6 @@ fn a_value_of_another_type_fails_the_migration_and_the_old_version_continues() {
 fn the_recipe_queue_keeps_the_jobs_of_its_first_layout() {
     let mut host = Host::new(&fixture("queue-maps"));
     host.set_checkpoints(false);
-    // More than one step moves.
     for number in 0..300 {
         host.call("put", &["mails", &number.to_string()]).unwrap();
     }
@@ -84,4 +86,13 @@ fn the_recipe_queue_keeps_the_jobs_of_its_first_layout() {
         assert_eq!(taken[1].1, Reply::Bytes(number.to_string().into()));
     }
     assert_eq!(host.call("take", &["mails", "1m"]), Ok(Reply::Nil));
+}
+
+#[test]
+fn a_script_tries_a_step_on_collections() {
+    let scripts = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../tests/fixtures/poll-typed/tests/scripts"
+    );
+    hostd_testing::run_scripts(&fixture("poll-typed"), scripts);
 }

@@ -36,7 +36,6 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
       `'${name}' cannot be a plugin's name; use a lowercase letter, then lowercase letters, digits and dashes`,
     );
   }
-  const migrates = plugin.migrates ?? [];
   const types = new Types();
   const document = schema(plugin, commands, types);
   logins.areDeclared = Boolean(plugin.logins);
@@ -49,8 +48,6 @@ export function describe(plugin: PluginOptions, commands: Installed[], manifest:
       summary: plugin.summary ?? manifest.summary ?? "",
       stateVersion: plugin.stateVersion ?? 1,
       reads: plugin.reads ?? [],
-      migrates,
-      migratesByKey: migrates.length > 0 && !plugin.migrate,
       commands: commands.map(({ name, command, args }) => ({
         name,
         writes: command.writes,
@@ -91,7 +88,7 @@ function splitHelp(help: string): { summary: string; details: string } {
 }
 
 function schema(plugin: PluginOptions, commands: Installed[], types: Types): object {
-  const { tables = [], topics = [], jobs = [], calls = [], handlers = [], conversions = [], wake } = plugin;
+  const { tables = [], topics = [], jobs = [], calls = [], handlers = [], wake } = plugin;
   const invariants = Array.from(invariantsOf(plugin), ([name, { help, each }]) => ({
     name,
     summary: splitHelp(help).summary,
@@ -130,12 +127,6 @@ function schema(plugin: PluginOptions, commands: Installed[], types: Types): obj
     secret_calls: calls.filter((call) => typeof call !== "string" && call.types.some(hasSecret)).map(declaredName),
     calls: [...new Set(calls.map(declaredName))],
     handlers: handlers.map(({ name, context }) => ({ name, context: types.of(context) })),
-    conversions: [
-      ...conversions.map(({ from, subject, old }) => ({ from, ...subject, old: types.of(old) })),
-      ...convertedAsBytes(plugin),
-      ...(plugin.drops?.length ? [{ drops: plugin.drops }] : []),
-    ],
-    ...(conversions.length > 0 && !plugin.migrateKey && { converts_only_listed: true }),
     settings: plugin.settings?.map(({ name, shape, byDefault, summary, secret }) => ({
       name,
       type: types.of(shape),
@@ -203,15 +194,6 @@ function referencesOf({ name, references }: Layout): object[] {
   const unknown = references.find(({ table }) => !listed.has(table))?.table;
   if (unknown === undefined) return references;
   throw new TypeError(`the table '${name}' refers to '${unknown}'; correct that name, or add the table to \`tables\` of the plugin`);
-}
-
-/** `migrateKey` gets the jobs that have no conversion, so hostd cannot know what becomes of them. */
-function convertedAsBytes({ jobs = [], migrates = [], conversions = [], migrateKey }: PluginOptions): object[] {
-  return (migrateKey ? jobs : []).flatMap(({ name }) => {
-    const own = conversions.filter(({ subject }) => "job" in subject && subject.job === name);
-    const from = migrates.filter((version) => !own.some(({ from }) => from.length === 0 || from.includes(version)));
-    return from.length > 0 ? [{ from, job: name, old: "any" }] : [];
-  });
 }
 
 /** The types of a schema. Each named one is defined once. */

@@ -1,13 +1,12 @@
 // Runs the author's code for the exports of glue/exports.wat.
 
 import { Arguments, dashed } from "../arguments";
-import { escapeAscii, startsWith, toBytes, utf8 } from "../bytes";
+import { escapeAscii, startsWith, utf8 } from "../bytes";
 import { planOf } from "../codec/plan";
 import { Reader } from "../codec/reader";
 import { COMMAND_OPTIONS, type Command } from "../command";
 import { context } from "../context";
 import { StoredJob, dueJob } from "../job";
-import { type Pair, convertKey } from "../migration";
 import { type CommandSteps, native } from "../native";
 import { checkSpelling } from "../options";
 import { type Ended, respond } from "../outbox/handler";
@@ -18,7 +17,7 @@ import { listQueries, unwrapResult } from "../query";
 import { type Lowered, Rejection, lower } from "../rejection";
 import { rejecting } from "../rejects";
 import { isInteger, replier } from "../replies";
-import { FUNCTION_CALL, runStepFunction } from "../steps";
+import { runStepFunction } from "../steps";
 import { opened } from "../table/layout";
 import { Rows } from "../table/rows";
 import { t } from "../types";
@@ -33,7 +32,7 @@ const { runJobs, word } = native;
 const UNKNOWN_COMMAND = 0;
 const COMMAND_THREW = 1;
 const WAKE = 2;
-const MIGRATE = 3;
+const STEP_FUNCTION = 4;
 const RESPOND = 5;
 // Any larger number is the plan with which the glue is about to encode a proxy.
 
@@ -104,8 +103,8 @@ function examining<A extends unknown[]>(run: (...given: A) => unknown): (...give
 }
 
 /**
- * Runs an export. `subject` is an unknown name, a command's exception, the state version that is migrated, or a request that has
- * ended. If the author's code rejects, this throws the rejection as `Lowered`.
+ * Runs an export. `subject` is an unknown name, a command's exception, or a request that has ended.
+ * If the author's code rejects, this throws the rejection as `Lowered`.
  */
 export function dispatch(operation: number, subject: unknown): unknown {
   try {
@@ -113,8 +112,8 @@ export function dispatch(operation: number, subject: unknown): unknown {
     if (operation === COMMAND_THREW) throw subject;
     if (operation === UNKNOWN_COMMAND) throw Rejection.invalidArgument(`unknown command '${subject as string}'`);
     if (operation === WAKE) return wake(word(0));
-    if (operation === RESPOND) return void settle(respond(plugin.handlers ?? [], context, subject as Ended));
-    return operation === MIGRATE ? migrate(Number(subject), word(0)) : migrateKey(Number(subject), word(0), word(1));
+    if (operation === STEP_FUNCTION) return stepFunction(word(0), word(1));
+    return void settle(respond(plugin.handlers ?? [], context, subject as Ended));
   } catch (error) {
     throw refusal(error, native.declaration());
   }
@@ -192,20 +191,9 @@ function wake(id: Uint8Array): void {
   settle(plugin.wake.run(context, parsed));
 }
 
-/** Returns the cursor of the next step, or nothing. */
-function migrate(from: number, cursor: Uint8Array): Uint8Array[] {
-  if (!plugin.migrate) throw new Rejection("no_migration", `the plugin cannot migrate state of version ${from}`);
-  const next = settle(plugin.migrate(context, from, cursor));
-  return next === undefined ? [] : [toBytes(next as Uint8Array, "cursor")];
-}
-
-/** Returns keys and values in turn. */
-function migrateKey(from: number, key: Uint8Array, value: Uint8Array): Uint8Array[] {
-  let pairs: readonly Pair[] | undefined =
-    from === FUNCTION_CALL
-      ? runStepFunction(key, value).map((row) => [new Uint8Array(), row])
-      : convertKey(plugin.conversions ?? [], from, key, value);
-  pairs ??= plugin.migrateKey ? plugin.migrateKey(from, key, value) : [[key, value] as const];
+/** Returns an empty key before each row. */
+function stepFunction(position: Uint8Array, input: Uint8Array): Uint8Array[] {
+  const rows = runStepFunction(position, input);
   settle(undefined);
-  return pairs.flatMap(([key, value]) => [toBytes(key, "key"), toBytes(value, "value")]);
+  return rows.flatMap((row) => [new Uint8Array(), row]);
 }

@@ -78,8 +78,6 @@ export class Rows extends ReadRows {
   readonly update: (key: unknown, change: (row: object) => unknown) => object;
   delete: (key: unknown) => object | undefined;
   readonly nextId: () => bigint;
-  /** Throws for a property of a new row that would be lost. */
-  readonly checkNew: Check | undefined;
 
   constructor(readonly layout: Layout) {
     // hostd adds the defaults of selected fields, and the others must stay absent.
@@ -96,7 +94,7 @@ export class Rows extends ReadRows {
     this.index = native.lookUp.bind([this.index.bind(this), ...indexes.flat()]) as Rows["index"];
     listed.add(layout.name);
     const checks = new PropertyChecks(`the table '${layout.name}'`);
-    const checkNew = (this.checkNew = checks.of(layout.row));
+    const checkNew = checks.of(layout.row);
     const checked = (write: Rows["put"]) => (checkNew ? (row: object) => (checkNew(row), write(row)) : write);
     this.insert = checked(native.insertRow.bind(whole));
     this.put = checked(native.putRow.bind(whole));

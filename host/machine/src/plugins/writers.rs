@@ -7,14 +7,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hostd_protocol::cluster_version::{VERSION_LASTING_REMOVAL, VERSION_RELATIONS, VERSION_STEPS};
-use hostd_protocol::migration::UpgradeOptions;
-use hostd_schema::steps::Chain;
-use hostd_schema::{
-    COUNTER_TAG, Finding, INDEX_TAG, JOB_TAG, Language, ROW_TAG, Report, SEQUENCE_TAG, Schema,
-    Severity, Upgrade,
+use hostd_protocol::cluster_version::{
+    VERSION_COLLECTION_STEPS, VERSION_LASTING_REMOVAL, VERSION_RELATIONS, VERSION_STEPS,
 };
-use hostd_store::{Key, Layers, Span, Table, Writes, prefix_end, space_prefix};
+use hostd_protocol::migration::UpgradeOptions;
+use hostd_schema::steps::{
+    Chain, PLAIN_KEYS, PLAIN_KEYS_FROM, Work, collection_name, stored_prefix,
+};
+use hostd_schema::{
+    COUNTER_TAG, Finding, INDEX_TAG, JOB_TAG, Language, Layouts, ROW_TAG, Report, SEQUENCE_TAG,
+    Schema, Severity, Upgrade,
+};
+use hostd_store::{Key, Layers, Span, Table, Writes, prefix_end};
 
 use super::catalogue::{Catalogue, Installed, Record};
 use super::migrations::Moving;
@@ -256,19 +260,23 @@ pub(crate) fn check(
     };
     let running = catalogue.get(name).map(|running| &*running.plugin);
     let writers = in_use(layers, record, running)?;
-    let (mut has_timers, mut has_other_rows) = (false, false);
+    let last = last_schema(layers, catalogue, record)?;
+    let tags = [COUNTER_TAG, JOB_TAG, ROW_TAG, INDEX_TAG, SEQUENCE_TAG].map(|it| vec![it]);
+    let has_other_rows = !migrates && has_rows_outside(layers, record, tags.to_vec())?;
+    let typed = [&tags[..], &typed_prefixes(&last, chain)].concat();
+    let mut has_timers = false;
     for database in record.databases() {
         let timers = Table::TimerById.key(&[&database.timers.to_be_bytes()]);
-        has_timers |= has_outside(layers, &timers, &[JOB_TAG])?;
-        let declared = [COUNTER_TAG, JOB_TAG, ROW_TAG, INDEX_TAG, SEQUENCE_TAG];
-        has_other_rows |= has_outside(layers, &space_prefix(database.space), &declared)?;
+        let jobs = [&timers[..], &[JOB_TAG]].concat();
+        has_timers |= layers.has_rows(&timers, &jobs)?
+            || layers.has_rows(&prefix_end(&jobs), &prefix_end(&timers))?;
     }
-    let last = last_schema(layers, catalogue, record)?;
     let upgrade = Upgrade {
         removed: running.is_none().then_some(&*last),
         knows_defaults: cluster_version >= VERSION_RELATIONS,
         running: catalogue.schema(name).map(|schema| &**schema),
         knows_steps: cluster_version >= VERSION_STEPS,
+        knows_collections: cluster_version >= VERSION_COLLECTION_STEPS,
         chain,
         next: takeover.schema(),
         next_state_version: next.description().state_version,
@@ -285,14 +293,16 @@ pub(crate) fn check(
         },
         has_timers,
         has_requests: has_requests(layers, name)?,
-        has_other_rows: has_other_rows && !migrates,
+        has_other_rows,
+        has_undeclared_rows: has_other_rows && has_rows_outside(layers, record, typed)?,
     };
     let mut report = upgrade.check();
     if let Some(running) =
         running.filter(|_| next.description().state_version == record.state_version)
     {
-        lost_collections(layers, record, [running, next], &mut report)?;
+        lost_collections(layers, record, running, takeover, &mut report)?;
     }
+    unset_counters(layers, record, chain, &mut report)?;
     let versions = (running.map(|it| &*it.settings), &*next.settings);
     crate::data::settings::check_upgrade(layers, name, versions, next.digest(), &mut report)?;
     Ok(report)
@@ -303,7 +313,8 @@ pub(crate) fn check(
 fn lost_collections(
     layers: &Layers,
     record: &Record,
-    [running, next]: [&Plugin; 2],
+    running: &Plugin,
+    Takeover { next, chain, .. }: Takeover<'_>,
     report: &mut Report,
 ) -> Result<(), Fault> {
     // An older build does not list the names that it uses without a declaration.
@@ -313,24 +324,57 @@ fn lost_collections(
         .difference(&next.collections)
         .filter(|_| is_listed)
     {
-        let (kind, name) = place.split_once(' ').unwrap_or_default();
-        let Some(at) = ["Counter", "Cell", "Map", "List"]
-            .iter()
-            .position(|it| *it == kind)
-        else {
+        let Some(name) = collection_name(place) else {
             continue;
         };
-        // The keys of all collections differ from those of tables only in their first byte.
-        let mut prefix = hostd_schema::table_prefix(name);
-        prefix[0] = COUNTER_TAG + at as u8;
-        if record.has_rows(layers, &prefix)? && report.findings.iter().all(|it| it.place != *place)
+        // A rename to a name that the code lacks would lose the data just as well.
+        let is_used = |name: &str| {
+            next.collections
+                .iter()
+                .any(|it| collection_name(it).is_some_and(|it| it == name))
+        };
+        let is_migrated = chain.is_some_and(|it| {
+            it.work_of(&name) == Work::Copy
+                && it.old().table(&name).is_some()
+                && it.new_name(&name).is_none_or(is_used)
+        });
+        if !is_migrated
+            && record.has_rows(layers, &stored_prefix(&name))?
+            && report.findings.iter().all(|it| it.place != *place)
         {
             report.findings.push(Finding {
                 severity: Severity::Breaks,
                 place: place.clone(),
                 change: "is removed or renamed, so its data cannot be read".into(),
-                advice: "keep its name. Under another name it begins empty, and a counter at 0"
-                    .into(),
+                advice: format!(
+                    "keep its name, or rename it in a step: `hostctl migration new NAME --rename {name}=…`. Otherwise it begins \
+                     empty, and a counter at 0"
+                ),
+                callers: Vec::new(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Finds the counters that steps convert, and that are at 0. No build can check their names.
+fn unset_counters(
+    layers: &Layers,
+    record: &Record,
+    chain: Option<&Chain>,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let names = chain
+        .iter()
+        .flat_map(|chain| chain.work.keys().filter(|it| chain.new_name(it).is_some()));
+    for name in names {
+        let prefix = stored_prefix(name);
+        if prefix.first() == Some(&COUNTER_TAG) && !record.has_rows(layers, &prefix)? {
+            report.findings.push(Finding {
+                severity: Severity::Warning,
+                place: name.clone(),
+                change: "is 0 in this cluster, so no step changes it".into(),
+                advice: "if it should have a value, check its name in the step".into(),
                 callers: Vec::new(),
             });
         }
@@ -349,17 +393,53 @@ fn has_requests(layers: &Layers, plugin: &str) -> Result<bool, Fault> {
     Ok(false)
 }
 
-/// Whether a key under a prefix goes on with another byte than these, which rise.
-fn has_outside(layers: &Layers, prefix: &[u8], tags: &[u8]) -> Result<bool, Fault> {
-    let mut start = prefix.to_vec();
-    for tag in tags {
-        let end = [prefix, &[*tag]].concat();
-        if start < end && layers.has_rows(&start, &end)? {
-            return Ok(true);
+/// What the keys of the collections begin with whose types a version declares, or that steps copy.
+fn typed_prefixes(schema: &Schema, chain: Option<&Chain>) -> Vec<Vec<u8>> {
+    let copied = chain
+        .iter()
+        .flat_map(|it| &it.work)
+        .filter(|it| *it.1 == Work::Copy);
+    let declared = schema.stored.keys().filter_map(|it| collection_name(it));
+    let prefixes = |name: String| match &*name {
+        PLAIN_KEYS => (PLAIN_KEYS_FROM..=u8::MAX).map(|it| vec![it]).collect(),
+        _ => vec![stored_prefix(&name)],
+    };
+    declared
+        .chain(copied.map(|it| it.0.clone()))
+        .flat_map(prefixes)
+        .collect()
+}
+
+/// Whether a plugin has a key that begins with none of these prefixes.
+fn has_rows_outside(
+    layers: &Layers,
+    record: &Record,
+    mut prefixes: Vec<Vec<u8>>,
+) -> Result<bool, Fault> {
+    prefixes.sort_unstable();
+    let (mut gaps, mut start) = (Vec::new(), Vec::new());
+    for prefix in &prefixes {
+        gaps.extend((start < *prefix).then(|| (start.clone(), Some(&prefix[..]))));
+        if *prefix != [u8::MAX] {
+            start = start.max(prefix_end(prefix));
         }
-        start = prefix_end(&end);
     }
-    layers.has_rows(&start, &prefix_end(prefix))
+    gaps.extend(
+        prefixes
+            .last()
+            .is_none_or(|it| *it != [u8::MAX])
+            .then_some((start, None)),
+    );
+    for database in record.databases() {
+        for (start, end) in &gaps {
+            for (start, end) in database.ranges(&Layouts::default(), start, *end) {
+                if layers.has_rows(&start, &end)? {
+                    return Ok(true);
+                }
+            }
+        }
+    }
+    Ok(false)
 }
 
 /// The changes of these rows when a version takes over. `record` has the key spaces on which it runs.
@@ -379,6 +459,11 @@ pub(crate) fn take_over(
             is_rewritten(&table.prefix())
                 || transition.is_some_and(|it| it.is_converted(&table.name))
         }
+        (None, Some(job))
+            if transition.is_some_and(|it| it.is_converted(&format!("job/{}", job.name))) =>
+        {
+            true
+        }
         (None, job) => transition
             .iter()
             .flat_map(|it| &it.new.conversions)
@@ -390,8 +475,16 @@ pub(crate) fn take_over(
     let (mut writes, mut narrowed) = (Writes::new(), Vec::new());
     for (key, shape) in all(layers, record.id)? {
         let prefix = Shape::prefix_of(&shape).unwrap_or_default();
-        let is_checked =
-            migration.is_some_and(|(_, it)| it.row.passes(&prefix) && !it.row.replaces(&prefix));
+        let is_read = |it: &Chain| {
+            shape
+                .tables
+                .iter()
+                .any(|table| it.work_of(&table.name) == Work::Read)
+        };
+        let is_checked = migration.is_some_and(|(_, it)| match &it.chain {
+            Some(chain) if it.row.partial.is_none() => is_read(chain),
+            _ => it.row.passes(&prefix) && !it.row.replaces(&prefix),
+        });
         let is_used = is_in_use(layers, record, &shape)?;
         if is_checked || is_converted(&shape) || !is_used {
             writes.insert(key, None);

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use hostd_protocol::Claims;
 use hostd_protocol::PluginDescription;
 use hostd_protocol::cluster_version::{
-    VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET, VERSION_TIMESTAMPS, VERSION_TRIGGERS,
+    VERSION_COLLECTION_STEPS, VERSION_EXACT_ROUTES, VERSION_RELATIONS, VERSION_RESET,
+    VERSION_TIMESTAMPS, VERSION_TRIGGERS,
 };
 use hostd_query::Queries;
 use hostd_schema::steps::Steps;
@@ -167,6 +168,7 @@ impl Plugin {
     /// The oldest cluster version that has all of its imports, and all that its schema uses.
     pub fn cluster_version_min(&self) -> u32 {
         let schema = match &self.schema {
+            _ if self.steps.has_collections() => VERSION_COLLECTION_STEPS,
             it if it.needs_version_15() => VERSION_EXACT_ROUTES,
             it if it.needs_version_14() => VERSION_RELATIONS,
             it if it.needs_version_13() => VERSION_TIMESTAMPS,

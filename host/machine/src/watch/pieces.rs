@@ -34,8 +34,8 @@ impl<'a> InPieces<'a> {
 
     /// Where its pieces are in a database.
     pub(crate) fn locate(&self, database: usize) -> Location {
-        let space = space_prefix(self.installed.databases[database].space);
         let first = self.declared.key(self.reference.id, 0);
+        let space = space_prefix(self.installed.databases[database].space_of(&first));
         Location {
             prefix: [&space[..], &first[..first.len() - size_of::<u64>()]].concat(),
             piece_bytes: self.declared.piece_bytes as usize,

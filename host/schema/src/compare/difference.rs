@@ -61,6 +61,11 @@ impl Difference {
         )
     }
 
+    /// Whether some stored values of the old type cannot be read as the new one.
+    pub(crate) fn misreads(&self) -> bool {
+        super::stored::misread(self, crate::Language::Rust).is_some()
+    }
+
     /// Whether the new type has the same encoding and fewer values, so that the stored values decide whether it reads them.
     pub(crate) fn narrows(&self) -> bool {
         let is_integer = |name: &str| {
@@ -133,6 +138,12 @@ pub(super) fn differences(
 /// The differences between two types of rows.
 pub(crate) fn tagged_differences(old: Typed<'_>, new: Typed<'_>) -> Vec<(String, Difference)> {
     differences(old, new, Encoding::Tagged)
+}
+
+/// The differences between two packed types.
+pub(crate) fn packed_differences(old: Typed<'_>, new: Typed<'_>) -> Vec<Difference> {
+    let found = differences(old, new, Encoding::Packed);
+    found.into_iter().map(|it| it.1).collect()
 }
 
 struct Walk<'a> {

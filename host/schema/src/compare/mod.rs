@@ -2,10 +2,9 @@
 
 mod callers;
 mod calls;
-mod conversions;
+mod compat;
 mod defaults;
 mod difference;
-mod once;
 mod stored;
 mod strictness;
 #[cfg(test)]
@@ -16,12 +15,12 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::steps::Chain;
-use crate::{Language, Schema};
+use crate::{Language, Schema, Transition};
 use callers::Callers;
 pub use calls::Plugins;
+pub use compat::{Declarations, Once, OtherConversion, Past};
 pub(crate) use difference::name as type_name;
-pub(crate) use difference::{Difference, tagged_differences};
-pub use once::{Declarations, Once, OtherConversion, Past};
+pub(crate) use difference::{Difference, packed_differences, tagged_differences};
 
 /// A report has at most so many findings of each severity.
 const FINDINGS_MAX: usize = 200;
@@ -45,8 +44,10 @@ pub struct Upgrade<'a> {
     pub has_timers: bool,
     /// Whether the outbox has requests of the plugin.
     pub has_requests: bool,
-    /// Whether there are rows whose type no schema declares.
+    /// Whether there are cells, maps, lists or plain keys.
     pub has_other_rows: bool,
+    /// Whether some of those are neither declared by the running version nor copied by the steps.
+    pub has_undeclared_rows: bool,
     /// Whether a migration accounts for the data, and hostd converts times and joins rows: from cluster version 13 on.
     pub accounts: bool,
     /// Whether hostd erases the leftovers of earlier removals that the next version would read.
@@ -55,6 +56,8 @@ pub struct Upgrade<'a> {
     pub knows_defaults: bool,
     /// Whether the advice may name steps: from cluster version 16 on.
     pub knows_steps: bool,
+    /// Whether it may name them for collections too, and so names no conversions: from cluster version 17 on.
+    pub knows_collections: bool,
     /// The steps that migrate the data, if any may. `next` is its schema then, and `migrates` is true.
     pub chain: Option<&'a Chain>,
     /// The schema version that the next version declares. That of its schema also counts its steps.
@@ -108,6 +111,15 @@ impl<'a> Upgrade<'a> {
         self.running.or(self.removed)
     }
 
+    /// The way from the running version to the next, if the migration accounts for the data.
+    fn transition(&self) -> Option<Transition<'a>> {
+        Some(Transition {
+            old: self.running.filter(|_| self.accounts)?,
+            new: self.next,
+            from: self.migrates.then_some(self.state_version),
+        })
+    }
+
     /// Compares the next version with the running one, and with all that have written rows.
     pub fn check(&self) -> Report {
         let mut report = Report::default();
@@ -133,10 +145,10 @@ impl<'a> Upgrade<'a> {
                 }
                 .compare();
             }
-            if self.has_other_rows {
+            if self.has_undeclared_rows {
                 let place = "maps, cells, lists and plain keys".to_owned();
                 let change = "are named at run time, so hostd cannot check which types they hold";
-                let advice = "if their types have changed, the version needs a new state_version and a migration";
+                let advice = "if their types have changed, the version needs a step of a migration";
                 report.add(Severity::Unchecked, place, change, advice);
             }
         }

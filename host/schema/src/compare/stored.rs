@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::defaults::{compare_defaults, defaulted};
 use super::difference::{Difference, Encoding, differences, name};
 use super::{Report, Severity, Upgrade};
-use crate::steps::{Direction, Work};
+use crate::steps::{Direction, Work, collection_name, is_collection};
 use crate::{Conversion, Field, Job, Language, Schema, Table, Transition, Type, Variant, paths};
 
 impl Upgrade<'_> {
@@ -34,7 +34,18 @@ impl Upgrade<'_> {
         }
         if let Some(last) = self.last().filter(|last| last.declared) {
             self.timers(last, report);
-            self.undeclared_collections(last, report);
+            self.collections(last, report);
+        }
+        for leftover in self
+            .transition()
+            .iter()
+            .flat_map(|it| it.leftovers(self.writers))
+        {
+            let change = format!(
+                "was removed, and may still have values that version {} has stored",
+                leftover.version
+            );
+            report.add(Severity::Warning, leftover.place, &change, "");
         }
     }
 
@@ -103,6 +114,9 @@ impl Upgrade<'_> {
             }
             return;
         };
+        if self.is_copied(&format!("job/{}", job.name), report) {
+            return;
+        }
         let conversion = self.conversion(|one| one.job.as_ref() == Some(&job.name));
         // A migration of plain bytes can do anything with the keys.
         if conversion.is_none_or(|conversion| conversion.old != Type::Any) {
@@ -131,6 +145,18 @@ impl Upgrade<'_> {
         };
         let migration = self.migration_advice("job", &job.name);
         self.read(&place, &states, &migration, report);
+    }
+
+    /// Whether the steps copy or erase a collection. They check its types themselves then.
+    fn is_copied(&self, collection: &str, report: &mut Report) -> bool {
+        let chain = self.chain.filter(|it| it.work_of(collection) == Work::Copy);
+        let change = match chain.and_then(|it| it.new_name(collection)) {
+            Some(name) if name == collection => "is converted by the migration".into(),
+            Some(name) => format!("is renamed to {name}"),
+            None => return chain.is_some(),
+        };
+        report.add(Severity::Safe, collection.to_owned(), &change, "");
+        true
     }
 
     /// Checks that the next version reads what a version has written.
@@ -273,15 +299,20 @@ impl Upgrade<'_> {
         let raise = self.language.raise_state_version(self.state_version);
         match kind {
             _ if !self.knows_steps => format!("{raise} and {function}"),
-            "table" => format!(
-                "write a step with `hostctl migration new NAME --from {}`",
-                self.next.name
-            ),
+            "table" => self.step_advice(""),
+            _ if self.knows_collections => self.step_advice(""),
             _ => {
                 let from = self.language.from_versions(self.state_version);
                 format!("{raise} and {function}, with {from}")
             }
         }
+    }
+
+    fn step_advice(&self, options: &str) -> String {
+        format!(
+            "write a step with `hostctl migration new NAME --from {}{options}`",
+            self.next.name
+        )
     }
 
     /// Reports a difference in a table's rows as safe if hostd converts it by itself. Returns whether it does.
@@ -313,7 +344,12 @@ impl Upgrade<'_> {
             let renamed = self.chain.and_then(|it| it.new_name(name));
             renamed.unwrap_or(name).to_owned()
         };
-        for table in &self.next.tables {
+        for table in self
+            .next
+            .tables
+            .iter()
+            .filter(|it| !is_collection(&it.name))
+        {
             let mut all = running.tables.iter();
             let Some(before) = all.find(|it| new_name(&it.name) == table.name) else {
                 report.add(
@@ -356,55 +392,74 @@ impl Upgrade<'_> {
         }
     }
 
-    /// Compares the types that maps, cells and lists may hold. hostd does not know whether they do, so the author can vouch
-    /// for a change with a new state version.
-    fn undeclared_collections(&self, running: &Schema, report: &mut Report) {
+    /// Compares the declared maps, cells and lists, and the types that undeclared ones may hold. hostd
+    /// does not know whether they do, so the author can vouch for a change with a new schema version.
+    fn collections(&self, running: &Schema, report: &mut Report) {
         if !self.has_other_rows || self.next_state_version != self.state_version {
             return;
         }
-        let (present, next) = (self.state_version, self.state_version.saturating_add(1));
-        // Only the name of a declared collection has a space, after its kind. Older cluster versions do not know that.
-        let is_collection = |name: &str| self.knows_steps && name.contains(' ');
-        for name in running.stored.keys().filter(|name| is_collection(name)) {
-            if !self.next.stored.contains_key(name) {
-                let change = "is removed or renamed, so its data cannot be read";
-                let advice = format!(
-                    "keep its name, or set state_version = {next} in #[plugin], with migrates = [{present}] and #[migrate_key]"
-                );
-                report.add(Severity::Breaks, name.clone(), change, &advice);
+        let covers = self.chain.is_some_and(|it| it.covers_collections);
+        for (name, old) in &running.stored {
+            // Older cluster versions take a declared collection for a type.
+            let collection = collection_name(name).filter(|_| self.knows_steps);
+            match (&collection, self.next.stored.contains_key(name)) {
+                (Some(it), _) if self.is_copied(it, report) => {}
+                (Some(it), false) => {
+                    let change = "is removed or renamed, so its data cannot be read";
+                    let advice = format!(
+                        "keep its name, or {}",
+                        self.step_advice(&format!(" --rename {it}=…"))
+                    );
+                    report.add(Severity::Breaks, name.clone(), change, &advice);
+                }
+                (None, true) if covers && !self.has_undeclared_rows => {}
+                (_, true) => self.stored_type(name, (running, old), report),
+                (None, false) => {}
             }
         }
-        for (name, new) in &self.next.stored {
-            let Some(old) = running.stored.get(name) else {
+    }
+
+    /// Compares an entry of [`Schema::stored`] with the next version's.
+    fn stored_type(&self, name: &str, old: (&Schema, &Type), report: &mut Report) {
+        let (present, next) = (self.state_version, self.state_version.saturating_add(1));
+        let migration = match collection_name(name) {
+            _ if !self.knows_collections => format!(
+                "set state_version = {next} in #[plugin], with migrates = [{present}] and #[migrate_key], or with reads = \
+                 [{present}] if none is stored"
+            ),
+            Some(it) => format!(
+                "{}; add --convert {it} if that finds no change",
+                self.step_advice("")
+            ),
+            None => format!(
+                "deploy a commit that declares all collections with `collections!`, and then {}. If no undeclared collection \
+                 or plain key holds it, set state_version = {next}, reads = [{present}] in #[plugin]",
+                self.step_advice("")
+            ),
+        };
+        for (path, difference) in
+            differences(old, (self.next, &self.next.stored[name]), Encoding::Packed)
+        {
+            let Some(first) = misread(&difference, self.language) else {
                 continue;
             };
-            for (path, difference) in
-                differences((running, old), (self.next, new), Encoding::Packed)
-            {
-                let Some(first) = misread(&difference, self.language) else {
-                    continue;
-                };
-                let (severity, advice) = match difference {
-                    // So it is in a rollback, whose code cannot be changed.
-                    Difference::VariantRemoved(_) => (
-                        Severity::Breaks,
-                        "stored values with this variant cannot be read".into(),
-                    ),
-                    _ => (
-                        Severity::Misreads,
-                        format!(
-                            "a map, cell or list may hold it: {first}, or set state_version = {next} in #[plugin], with \
-                             migrates = [{present}] and #[migrate_key], or with reads = [{present}] if none is stored"
-                        ),
-                    ),
-                };
-                report.add_difference(
-                    severity,
-                    (&format!("type {name}"), &path),
-                    &difference,
-                    &advice,
-                );
-            }
+            let (severity, advice) = match difference {
+                // So it is in a rollback, whose code cannot be changed.
+                Difference::VariantRemoved(_) => (
+                    Severity::Breaks,
+                    "stored values with this variant cannot be read".into(),
+                ),
+                _ => (
+                    Severity::Misreads,
+                    format!("a map, cell or list may hold it: {first}, or {migration}"),
+                ),
+            };
+            report.add_difference(
+                severity,
+                (&format!("type {name}"), &path),
+                &difference,
+                &advice,
+            );
         }
     }
 

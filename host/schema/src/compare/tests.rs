@@ -50,6 +50,8 @@ pub(crate) fn upgrade<'a>(
         has_timers: false,
         has_requests: false,
         has_other_rows: false,
+        has_undeclared_rows: false,
+        knows_collections: false,
         accounts: true,
         erases: false,
         knows_defaults: false,
@@ -332,6 +334,7 @@ fn what_cannot_be_checked_is_said_and_not_refused() {
     assert_eq!(found(&typed, &old), [note]);
     let with_maps = Upgrade {
         has_other_rows: true,
+        has_undeclared_rows: true,
         ..upgrade(&typed, &typed, &[])
     };
     assert!(lines(&with_maps)[0].starts_with("Unchecked: maps, cells"));
@@ -360,6 +363,7 @@ fn a_declared_collection_keeps_its_name_and_its_type() {
     let first = |new: &Schema, knows_steps| {
         lines(&Upgrade {
             has_other_rows: true,
+            has_undeclared_rows: true,
             knows_steps,
             ..upgrade(&old, new, &[])
         })
@@ -383,6 +387,7 @@ fn a_type_that_maps_may_hold_changes_only_with_the_state_version() {
     let with_maps = |old: &Schema, new: &Schema| {
         lines(&Upgrade {
             has_other_rows: true,
+            has_undeclared_rows: true,
             ..upgrade(old, new, &[])
         })
         .remove(0)
@@ -429,6 +434,7 @@ fn the_data_of_a_removed_plugin_are_checked_as_those_of_one_that_runs() {
         has_timers: true,
         has_requests: true,
         has_other_rows: true,
+        has_undeclared_rows: true,
         ..upgrade(&old, &new, &writers)
     };
     let removed = Upgrade {

@@ -31,7 +31,9 @@ impl Transition<'_> {
             .samples
             .iter()
             .filter(|one| one.loses == loses && one.before[0].table == table.name);
+        // No type says what is secret in a plain key.
         if old == new
+            || table.name == crate::steps::PLAIN_KEYS
             || alike.count() >= PER_TABLE
             || report.samples.len() >= SAMPLES_MAX
             || self.is_absorbed(&table.name)

@@ -189,6 +189,8 @@ fn a_misspelt_field_of_a_rename_is_breaking_and_advice_is_in_the_language_of_the
             has_timers: false,
             has_requests: false,
             has_other_rows: false,
+            has_undeclared_rows: false,
+            knows_collections: false,
             accounts: true,
             erases: false,
             knows_defaults: false,

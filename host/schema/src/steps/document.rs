@@ -21,6 +21,10 @@ pub struct Step {
     /// A hash of its files, by which a cluster notices an edit. The build sets it.
     #[serde(skip_serializing_if = "is_default")]
     pub checksum: String,
+    /// Whether it names a collection, such as `job/purge`. The build sets it. hostd 0.7 would skip
+    /// such a change, and refuses the step for this property.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_collections: bool,
     /// The earlier steps that were squashed into this one, which must be the first.
     #[serde(skip_serializing_if = "is_default")]
     pub replaces: Vec<String>,
@@ -35,7 +39,7 @@ pub struct Step {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TableChange {
-    /// Its name after the step.
+    /// Its name after the step. A collection counts as a table, with a name such as `map/votes`.
     pub table: String,
     /// Whether it comes, changes or goes.
     #[serde(skip_serializing_if = "is_default")]
@@ -55,7 +59,7 @@ pub struct TableChange {
     /// Whether the step's function `up` converts each row.
     #[serde(skip_serializing_if = "is_default")]
     pub convert: bool,
-    /// The table of whose rows the function `up` makes those of this new table. That table stays as it is.
+    /// The table of whose rows the function `up` makes rows of this one. That table stays as it is.
     #[serde(skip_serializing_if = "is_default")]
     pub fill_from: Option<String>,
     /// The rows that `up` gets beside its own, each as an optional field with this name.
@@ -67,6 +71,10 @@ pub struct TableChange {
     /// Whether `up` may delete rows.
     #[serde(skip_serializing_if = "is_default")]
     pub deletes_rows: bool,
+    /// Whether the fields of a collection have exactly the types in which it is stored after the step.
+    /// They then also hold for a version that does not declare the collection.
+    #[serde(skip_serializing_if = "is_default")]
+    pub exact_types: bool,
     /// Rows in typed JSON that the table gets after the step, unless it has rows with their keys.
     #[serde(skip_serializing_if = "is_default")]
     pub seed: Vec<serde_json::Value>,

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::chain::{Lane, REMOVED, Source, Stage};
+use super::collections::is_collection;
 use super::recorded::imported_fields;
 use super::run::Run;
 use super::{Chain, Environment, Work};
@@ -23,8 +24,7 @@ pub(super) struct Guard {
 
 impl Chain {
     /// This way back with a guard. `forward` leads from the earlier version to the running one.
-    #[must_use]
-    pub fn guarded(mut self, forward: Self) -> Self {
+    pub(super) fn guarded(mut self, forward: Self) -> Self {
         let mut remade = BTreeSet::new();
         for table in self.old.tables.clone() {
             let name = &table.name;
@@ -41,6 +41,7 @@ impl Chain {
                 _ if earlier_name.is_some() => {}
                 // The earlier version has another table of this name.
                 Some(_) if is_emptied => drop(remade.insert(name.clone())),
+                Some(_) if is_collection(name) => {}
                 Some(earlier) if lacks_fields((&self.old, &table), (&self.schema, earlier)) => {
                     let back = Stage {
                         after: fields.clone(),
@@ -119,8 +120,8 @@ impl Chain {
 
     /// The table of a stored key, if the rollback deletes that table.
     pub fn remade_table(&self, key: &[u8]) -> Option<&str> {
-        let (guard, (table, _)) = self.guard.as_ref().zip(self.old.table_of(key))?;
-        guard.remade.get(&table.name).map(String::as_str)
+        let guard = self.guard.as_ref().filter(|it| !it.remade.is_empty())?;
+        guard.remade.get(self.subject_of(key)?).map(String::as_str)
     }
 
     /// The table and the key of each stored row that the next deploy would make again: of this row of the
@@ -133,6 +134,11 @@ impl Chain {
         let Some(Guard { forward, remade }) = self.guard.as_deref() else {
             return Ok(Vec::new());
         };
+        let unpacked = source.and_then(|it| forward.old_collections.as_row(it));
+        let source = unpacked
+            .as_ref()
+            .map(|it| (&it.0[..], &it.1[..]))
+            .or(source);
         let table = source.and_then(|it| forward.old.table_of(it.0));
         let mut tables = Vec::new();
         for lane in forward.lanes.iter().filter(|it| remade.contains(&it.into)) {
@@ -147,8 +153,12 @@ impl Chain {
             };
             for row in rows {
                 for (key, made) in Run::new(forward, environment).try_pairs(lane, row)? {
-                    let (table, _) = self.old.table_of(&key).expect("a lane ends in a table");
-                    let form = |row: &[u8]| self.old.comparable(self.old.row_fields(table), row);
+                    let table = self.old.table(&lane.into).expect("a lane ends in a table");
+                    let form = |stored: &[u8]| {
+                        let unpacked = self.old_collections.as_row((&key, stored));
+                        let row = unpacked.as_ref().map_or(stored, |it| &it.1);
+                        self.old.comparable(self.old.row_fields(table), row)
+                    };
                     if environment
                         .stored(&key)?
                         .is_some_and(|it| form(&it) == form(&made))

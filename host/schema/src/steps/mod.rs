@@ -1,8 +1,9 @@
 //! Named steps of migrations. `document` is their format, and `recorded` the tables that they lead to. `chain` composes those
 //! that a cluster lacks, `run` takes a row through them, and `conform` gives it the form of a type. `trial` runs a step for a test.
-//! `guard` counts what a rollback would lose.
+//! `guard` counts what a rollback would lose. `collections` makes tables of jobs, maps and the like.
 
 mod chain;
+mod collections;
 mod conform;
 mod document;
 pub mod generate;
@@ -19,11 +20,14 @@ use hostd_protocol::migration::RanStep;
 use serde::Deserialize;
 
 pub use self::chain::{Chain, Work};
+pub use self::collections::{
+    PLAIN_KEYS, PLAIN_KEYS_FROM, collection_name, is_collection, stored_prefix,
+};
 pub use self::document::{
     Direction, FUNCTION_CALL, Lookup, STEPS_SECTION, Step, StepFunction, TableAction, TableChange,
 };
 pub use self::recorded::own_type_name;
-pub use self::run::{Converted, Environment};
+pub use self::run::{Converted, Environment, OwnedPair};
 use crate::compare::{Difference, tagged_differences};
 use crate::{Dates, Schema, Table, Type, paths};
 
@@ -94,6 +98,11 @@ impl Steps {
     /// The oldest first.
     pub fn all(&self) -> &[Step] {
         &self.all
+    }
+
+    /// Whether one of them names a job, a map or another collection.
+    pub fn has_collections(&self) -> bool {
+        self.all.iter().any(|it| it.has_collections)
     }
 
     /// The name of each step that a cluster with this version has run, with its checksum. That of a squashed one is empty.
@@ -250,9 +259,15 @@ impl Steps {
                     self.all[0].name
                 )));
             }
+            if step.subjects().any(is_collection) && !step.has_collections {
+                return Err(within(
+                    "it names a collection, so it needs \"has_collections\": true".into(),
+                ));
+            }
             let before = recorded.tables.clone();
             Self::validate_types(step).map_err(within)?;
             recorded.record(step, number)?;
+            let before = [before, collections::implicit_tables(step.subjects())].concat();
             for change in &step.tables {
                 seeds += change.seed.len();
                 self.validate_change((step, change), (&before, &recorded), schema)
@@ -297,6 +312,7 @@ impl Steps {
         (before, recorded): (&[Table], &Schema),
         schema: &Schema,
     ) -> Result<(), String> {
+        collections::validate(change)?;
         let exists = |name: &String| before.iter().any(|it| it.name == *name);
         let mut named = (change.lookups.values().map(|it| &it.table)).chain(&change.fill_from);
         if let Some(name) = named.find(|it| !exists(it)) {
@@ -323,9 +339,15 @@ impl Steps {
             }
         }
         chain::check_renames(step, change)?;
-        let Some(table) = recorded.table(&change.table) else {
+        let Some(table) = recorded
+            .table(&change.table)
+            .filter(|it| !is_collection(&it.name))
+        else {
+            let is_kept = matches!(change.action, TableAction::Change | TableAction::Create);
             let is_plain = change.seed.is_empty() && !change.has_code();
-            return is_plain.then_some(()).ok_or("it is removed".into());
+            return (is_kept || is_plain)
+                .then_some(())
+                .ok_or("it is removed".into());
         };
         if table.key.is_empty() || (table.key.iter()).any(|it| recorded.field(table, it).is_none())
         {

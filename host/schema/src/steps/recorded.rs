@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::collections::is_implicit;
 use super::{Step, TableAction, TableChange};
 use crate::{Field, Schema, Table, Type};
 
@@ -81,7 +82,7 @@ impl Schema {
                 step.short_name()
             )
         };
-        for change in &step.tables {
+        for change in step.tables.iter().filter(|it| !is_implicit(&it.table)) {
             let at = (self.tables.iter()).position(|it| it.name == change.old_name());
             let old = at.map(|at| self.tables.remove(at));
             changed.extend(self.changed(old, change, origin).map_err(conflict)?);

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::chain::{Lane, Parent, Source, Stage};
+use super::collections::{Kind, stored_prefix};
 use super::conform::Conform;
 use super::{Chain, Direction, Work};
 use crate::value::{self, push_child, tag, take_field};
 use crate::{Field, Invalid, Pair, Schema, key};
 
-type OwnedPair = (Vec<u8>, Vec<u8>);
+/// A stored key and its value.
+pub type OwnedPair = (Vec<u8>, Vec<u8>);
 
 /// What the machine lends to a chain. Its errors are of type `E`, and a text is the reason why the migration fails.
 pub trait Environment<E> {
@@ -42,6 +44,8 @@ pub(super) struct Run<'a, E> {
     /// The keys that the stored row refers to, with their tables' prefixes. `None` for a seed row.
     parents: Option<Vec<Vec<u8>>>,
     losses: BTreeSet<String>,
+    /// The stored pair, if it belongs to a collection.
+    entry: Pair<'a>,
 }
 
 impl Chain {
@@ -51,7 +55,9 @@ impl Chain {
         (key, row): Pair<'_>,
         environment: &mut dyn Environment<E>,
     ) -> Result<Converted, E> {
-        let mut converted = Converted::default();
+        if let Some(name) = self.collection_of(key) {
+            return self.convert_entry(name, (key, row), environment);
+        }
         let table = self.old.table_of(key).map(|it| it.0);
         let name = table.map_or("", |it| &it.name);
         let next = self
@@ -65,26 +71,64 @@ impl Chain {
                 .map(|it| self.referred_to(it, row))
                 .unwrap_or_default(),
         );
-        for lane in self.lanes_of(name) {
-            let pairs = run.pairs(lane, row)?;
-            if lane.is_fill {
-                converted.filled.extend(pairs);
-            } else {
-                converted.own = pairs.into_iter().next();
-            }
-        }
-        converted.losses = run.losses;
+        let mut converted = run.all_lanes(name, row)?;
         if table.is_none() || self.work_of(name) <= Work::Read {
             if let Some(Err(invalid)) = as_stored() {
                 return Err(self.unfit(&invalid).into());
             }
-            converted.own = next.map(|_| (key.to_vec(), row.to_vec()));
+            // The rows of a table that is only removed stay, also in a copy of all data.
+            let stays = next.is_some() || (table.is_some() && self.reads_plain_keys());
+            converted.own = stays.then(|| (key.to_vec(), row.to_vec()));
             converted.is_unchanged = true;
         } else if let Some((new_key, new)) = &converted.own {
             converted.is_unchanged =
                 new_key == key && as_stored().is_some_and(|it| it.as_ref() == Ok(new));
         }
         Ok(converted)
+    }
+
+    /// What becomes of a stored pair of the collection with this name.
+    fn convert_entry<E: From<String>>(
+        &self,
+        name: &str,
+        entry @ (key, value): Pair<'_>,
+        environment: &mut dyn Environment<E>,
+    ) -> Result<Converted, E> {
+        let mut converted = Converted::default();
+        let Some(collection) = self.old_collections.get(name) else {
+            // A step erases what is left of a removed collection.
+            if !self.undeclared.contains(name) {
+                return Ok(converted);
+            }
+            return Err(format!(
+                "{name} has data, and version {} does not declare their type. First deploy a commit that declares it, and has \
+                 no step that changes it; or first erase the data with a step",
+                self.old.version
+            )
+            .into());
+        };
+        if collection.is_list_ends(key) {
+            converted.own = (self.new_name(name)).map(|it| (stored_prefix(it), value.to_vec()));
+        } else {
+            let row = self.old_collections.unpack(collection, entry);
+            let row = row.map_err(|it| format!("{name} has an entry of another type: {it}"))?;
+            let mut run = Run::new(self, environment);
+            run.entry = entry;
+            converted = run.all_lanes(name, &row)?;
+        }
+        if self.work_of(name) == Work::Read {
+            (converted.own, converted.is_unchanged) = (Some((key.to_vec(), value.to_vec())), true);
+        }
+        let own_key = converted.own.as_ref().map(|it| &it.0[..]);
+        let problem = match collection.kind {
+            _ if self.new_name(name).is_none() => return Ok(converted),
+            Kind::Job if own_key != Some(key) => {
+                "a step cannot delete a job or change its key, because its timer refers to it; let the job end first, or cancel it"
+            }
+            Kind::List if own_key.is_none() => "a step cannot delete an item of a list",
+            _ => return Ok(converted),
+        };
+        Err(problem.to_owned().into())
     }
 
     /// The seed rows as the new version has them. The first with a key counts.
@@ -186,7 +230,23 @@ impl<'a, E: From<String>> Run<'a, E> {
             environment,
             parents: None,
             losses: BTreeSet::new(),
+            entry: (&[], &[]),
         }
+    }
+
+    /// Takes a row of the running version along all of its ways.
+    fn all_lanes(mut self, table: &str, row: &[u8]) -> Result<Converted, E> {
+        let (chain, mut converted) = (self.chain, Converted::default());
+        for lane in chain.lanes_of(table) {
+            let pairs = self.pairs(lane, row)?;
+            if lane.is_fill {
+                converted.filled.extend(pairs);
+            } else {
+                converted.own = pairs.into_iter().next();
+            }
+        }
+        converted.losses = self.losses;
+        Ok(converted)
     }
 
     /// What a row becomes in the new version.
@@ -216,6 +276,10 @@ impl<'a, E: From<String>> Run<'a, E> {
         let table = schema.table(&lane.into).expect("a lane ends in a table");
         let fields = schema.row_fields(table);
         let row = schema.conform(fields, row)?;
+        let collections = &self.chain.new_collections;
+        if let Some(collection) = collections.get(&table.name) {
+            return collections.pack(collection, &row, self.entry);
+        }
         let key = key_of(schema, fields, &table.key, &row)?;
         Ok(([table.prefix(), key].concat(), row))
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::collections::TOKEN_BYTES;
 use super::run::key_of;
 use super::{Chain, Direction, Environment, Steps};
 use crate::{Dates, ForeignKey, Schema};
@@ -88,14 +89,16 @@ impl Chain {
                 .table(name)
                 .ok_or_else(|| format!("there is no table {name} before this step"))?;
             let encoded = old.encode_json(&table.row, json, dates).and_then(|row| {
-                Ok((
-                    [
-                        table.prefix(),
-                        key_of(old, old.row_fields(table), &table.key, &row)?,
-                    ]
-                    .concat(),
-                    row,
-                ))
+                if let Some(collection) = self.old_collections.get(name) {
+                    let position = (given.rows.len() as u64).to_be_bytes();
+                    return (self.old_collections).pack(
+                        collection,
+                        &row,
+                        (&position, &[0; TOKEN_BYTES]),
+                    );
+                }
+                let key = key_of(old, old.row_fields(table), &table.key, &row)?;
+                Ok(([table.prefix(), key].concat(), row))
             });
             let (key, row) = encoded.map_err(|it| {
                 format!("a row of {name} is not as the table has it before this step: {it}")
@@ -106,6 +109,10 @@ impl Chain {
         }
         let mut after = BTreeMap::new();
         for (key, row) in given.rows.clone() {
+            if self.old_collections.at(&key).is_some() && self.collection_of(&key).is_none() {
+                after.insert(key, row);
+                continue;
+            }
             let converted = self.convert((&key, &row), &mut given)?;
             for (key, row) in converted.own.into_iter().chain(converted.filled) {
                 if after.insert(key, row).is_some() {
@@ -117,7 +124,14 @@ impl Chain {
             after.entry(key).or_insert(row);
         }
         let show = |(key, row): (Vec<u8>, Vec<u8>)| {
-            let (table, _) = self.schema.table_of(&key).expect("a chain makes only rows");
+            let (key, row) = self
+                .new_collections
+                .as_row((&key, &row))
+                .unwrap_or((key, row));
+            let (table, _) = self
+                .schema
+                .table_of(&key)
+                .ok_or_else(|| "the step removes a row's table".to_owned())?;
             let json = self.schema.value_json(&table.row, &row, dates);
             Ok((table.name.clone(), json.map_err(|it| it.to_string())?))
         };

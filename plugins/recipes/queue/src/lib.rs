@@ -28,7 +28,8 @@ struct Taken {
 
 struct Queue;
 
-#[plugin(tables = [Job], state_version = 2, migrates = [1])]
+// The steps in `migrations` move the jobs of schema version 1 into the table. A copy of this recipe needs neither.
+#[plugin(tables = [Job], state_version = 2, reads = [1])]
 impl Queue {
     /// Puts a job into a queue.
     ///
@@ -104,34 +105,5 @@ impl Queue {
             ensure!(due.is_some(), "receipt {receipt} has no timer");
         }
         Ok(())
-    }
-
-    /// Moves some jobs from the two maps of layout 1 into the table. A copy of this recipe does not need it.
-    #[migrate]
-    fn from_maps(ctx: &Context, _from: u32, _cursor: &[u8]) -> Result<Option<Vec<u8>>> {
-        let waiting = ctx.map::<(String, u64), Vec<u8>>("waiting");
-        let taken = ctx.map::<i64, ((String, u64), Vec<u8>)>("taken");
-        // Fuel is paid by the byte, so a step ends after about 1 MiB.
-        let mut bytes = 0;
-        while bytes < 1 << 20 {
-            let (receipt, ((queue, id), body)) = if let Some(job) = waiting.first() {
-                waiting.remove(&job.0);
-                (None, job)
-            } else if let Some((receipt, job)) = taken.first() {
-                taken.remove(&receipt);
-                (Some(receipt), job)
-            } else {
-                return Ok(None);
-            };
-            // A small job counts as 4 KiB, for the calls that it takes.
-            bytes += body.len().max(4_096);
-            ctx.table::<Job>().insert(&Job {
-                id,
-                queue,
-                receipt,
-                body,
-            })?;
-        }
-        Ok(Some(b"more".to_vec()))
     }
 }

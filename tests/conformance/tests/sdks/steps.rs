@@ -80,7 +80,7 @@ fn a_generated_step_in_rust_converts_every_type() -> Result<()> {
     project.migrate()
 }
 
-fn shell(directory: &Path, script: &str) -> Result<()> {
+pub(crate) fn shell(directory: &Path, script: &str) -> Result<()> {
     let mut shell = Command::new("sh");
     shell.args(["-c", script]).current_dir(directory);
     shell.env("PATH", Artifacts::locate()?.search_path());

@@ -8,11 +8,11 @@ use anyhow::Result;
 use clap::ValueEnum;
 
 use super::{
-    Workload, access, billing, calls, charges, counters, databases, declared_limits, deploys,
-    end_users, expiry, floods, handovers, hostile, indexes, invariants, jobs, live, locks, logins,
-    mirrors, outbox, pipelines, queries, references, registers, resets, runaways, sets, settings,
-    shares, sockets, steps, streams, tables, tallies, tickets, timers, tokens, transactions,
-    triggers, watches,
+    Workload, access, billing, calls, charges, collections, counters, databases, declared_limits,
+    deploys, end_users, expiry, floods, handovers, hostile, indexes, invariants, jobs, live, locks,
+    logins, mirrors, outbox, pipelines, queries, references, registers, resets, runaways, sets,
+    settings, shares, sockets, steps, streams, tables, tallies, tickets, timers, tokens,
+    transactions, triggers, watches,
 };
 use crate::chance::Chance;
 use crate::faults::Fault as _;
@@ -106,6 +106,8 @@ pub(crate) enum Chosen {
     Steps,
     /// Requests to a service that forgets idempotency keys and stores errors
     Charges,
+    /// Steps that convert a map, a list, a cell and a counter, and are taken back
+    Collections,
 }
 
 impl Chosen {
@@ -262,6 +264,10 @@ impl Chosen {
             Self::Steps => of(
                 steps::Steps::new(world),
                 steps::OPERATOR..=steps::OPERATOR + 1,
+            ),
+            Self::Collections => of(
+                collections::Collections::new(world),
+                collections::OPERATOR..=collections::OPERATOR + 1,
             ),
             Self::Live => of(live::Live::new(world), live::WRITERS),
         }

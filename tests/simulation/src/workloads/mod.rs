@@ -5,6 +5,7 @@ mod billing;
 mod calls;
 mod charges;
 mod chosen;
+pub(crate) mod collections;
 mod counters;
 mod databases;
 mod declared_limits;

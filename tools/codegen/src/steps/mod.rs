@@ -88,6 +88,9 @@ impl<'a> StepSource<'a> {
 /// The name of a function in the SDKs, and its comment. `nothing` is how a language returns no row.
 fn describe(function: &Function, nothing: &str) -> (&'static str, String) {
     match function.role {
+        Role::Up if function.table.starts_with("job/") || function.table.starts_with("list/") => {
+            ("up", "Converts each entry. None can be deleted.".into())
+        }
         Role::Up => (
             "up",
             format!(

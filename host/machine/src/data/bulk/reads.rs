@@ -81,7 +81,8 @@ impl BulkReader<'_> {
             let is_spared = is_partial && converted.all(|it| *it != table.name);
             (next.layouts().named(&table.name)).is_none_or(|it| form_of(next, it) != table.form)
                 || next.description().state_version != record.state_version && !is_spared
-                || chain.is_some_and(|it| it.work_of(&table.name) > Work::Read)
+                || chain
+                    .is_some_and(|it| it.reads_plain_keys() || it.work_of(&table.name) > Work::Read)
         };
         for entry in self.view.kept.entries.values() {
             if entry.plugin != record.id

@@ -21,7 +21,7 @@ pub(crate) struct Database {
     pub(crate) since: Revision,
     /// The key space that it had until then, and since when.
     pub(crate) before: (u32, Revision),
-    /// By prefix, the tables, sequences and jobs that have moved. It follows the databases in the plugin's row.
+    /// By prefix, the tables, sequences and collections that have moved. It follows the databases in the plugin's row.
     #[serde(skip)]
     pub(crate) moved: BTreeMap<Vec<u8>, Moved>,
 }

@@ -1,11 +1,11 @@
-//! Finds the key space of a database's key. A table or a kind of job can *move* to another one, under the same keys, and so
+//! Finds the key space of a database's key. A table or a collection can *move* to another one, under the same keys, and so
 //! is replaced at once while all other rows stay. A table takes its sequence and its index entries along.
 //!
 //! What it leaves behind is deleted later, and must never be read.
 
 use std::ops::Bound;
 
-use hostd_schema::{INDEX_TAG, JOB_TAG, Layout, Layouts, SEQUENCE_TAG};
+use hostd_schema::{COUNTER_TAG, INDEX_TAG, Layout, Layouts, SEQUENCE_TAG};
 use hostd_store::{prefix_end, space_prefix};
 
 use super::databases::{Database, Moved};
@@ -81,6 +81,7 @@ impl Database {
     }
 
     /// Where the keys from `start` on and before `end` are stored, in their order.
+    #[hostd_planted::site("scan-left-behind")]
     pub(crate) fn ranges(
         &self,
         layouts: &Layouts,
@@ -89,7 +90,7 @@ impl Database {
     ) -> Vec<StoredRange> {
         let is_before_end = |key: &[u8]| end.is_none_or(|end| key < end);
         let mut moved: Vec<(&[u8], u32)> = Vec::new();
-        if start.first() <= Some(&SEQUENCE_TAG) && is_before_end(&[JOB_TAG]) {
+        if start.first() <= Some(&SEQUENCE_TAG) && is_before_end(&[COUNTER_TAG]) {
             moved.extend(
                 self.moved
                     .iter()
@@ -147,7 +148,7 @@ mod tests {
     fn ranges_have_each_key_once_in_order_and_nothing_that_was_left_behind() {
         let mut database = Database::new(2);
         for (prefix, space) in [
-            (b"\x05j\0\0", 1),
+            (b"\x03j\0\0", 1),
             (b"\x06a\0\0", 3),
             (b"\x06c\0\0", 2),
             (b"\x08a\0\0", 3),
@@ -156,9 +157,10 @@ mod tests {
                 .moved
                 .insert(prefix.to_vec(), Moved { space, index: 0 });
         }
-        let keys: [(&[u8], u32); 9] = [
+        let keys: [(&[u8], u32); 10] = [
             (b"", 2),
-            (b"\x05j\0\0x", 1),
+            (b"\x03j\0\0x", 1),
+            (b"\x04", 2),
             (b"\x06a", 2),
             (b"\x06a\0\0x", 3),
             (b"\x06a\0\0y", 3),

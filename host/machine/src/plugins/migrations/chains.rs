@@ -38,5 +38,5 @@ pub(crate) fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
 #[hostd_planted::site("unguarded-rollback")]
 pub(crate) fn guarded(old: &Plugin, new: &Plugin, count: usize) -> Chain {
     let first = old.steps.all().len().saturating_sub(count);
-    backward(old, new, count).guarded(forward(new.schema(), old, first))
+    Chain::rollback([old.schema(), new.schema()], &old.steps, first)
 }

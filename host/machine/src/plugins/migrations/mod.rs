@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use hostd_protocol::TimeNs;
 use hostd_protocol::migration::UpgradeOptions;
-use hostd_schema::steps::{Chain, Direction, Work};
+use hostd_schema::steps::{Chain, Direction, Work, is_collection, stored_prefix};
 use hostd_schema::{Job, Ledger, Obstacles, Transition, table_prefix};
 use hostd_store::{Key, Layers, Table, Writes, decode_first, decode_with, encode, encode_with};
 use serde::{Deserialize, Serialize};
@@ -80,7 +80,7 @@ pub(crate) struct Stepping {
 /// What a migration replaces, if all other keys stay where they are.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Partial {
-    /// Those of tables, their sequences, and jobs.
+    /// Those of tables, their sequences, and collections.
     pub(crate) prefixes: BTreeSet<Vec<u8>>,
     /// Whether it still fills the new indexes of other tables. It converts nothing until then.
     pub(crate) is_filling: bool,
@@ -90,6 +90,13 @@ impl Partial {
     /// That of a migration that begins, if it is certain what its conversions change.
     pub(crate) fn of(installed: &Installed, moving: &Moving) -> Option<Self> {
         match moving.row.phase {
+            _ if moving
+                .chain
+                .as_ref()
+                .is_some_and(|it| it.reads_plain_keys()) =>
+            {
+                return None;
+            }
             Phase::Rewrite => {}
             Phase::Keys if moving.plugin.converts_only_listed || moving.chain.is_some() => {}
             _ => return None,
@@ -130,7 +137,8 @@ impl Partial {
                 name: name.clone(),
                 ..Default::default()
             };
-            prefixes.extend([table.prefix(), table.sequence_key()]);
+            prefixes.insert(stored_prefix(name));
+            prefixes.extend((!is_collection(name)).then(|| table.sequence_key()));
         }
         Some(Self {
             prefixes,
@@ -305,8 +313,11 @@ impl Migration {
 
     pub(crate) fn to_row(&self) -> Vec<u8> {
         if let Some(accounting) = &self.accounting {
-            let rest = (self.gate.is_some() || self.partial.is_some() || self.references.is_some())
-                .then_some((self.gate, &self.partial, &self.references));
+            let has_rest = self.gate.is_some()
+                || self.partial.is_some()
+                || self.references.is_some()
+                || self.stepping.is_some();
+            let rest = has_rest.then_some((self.gate, &self.partial, &self.references));
             let mut row = encode_with(&(self, &self.others, accounting), rest.as_ref());
             let encode = |it: &Stepping| encode_with(it, it.is_guarded.then_some(&true));
             row.extend(self.stepping.iter().flat_map(encode));
@@ -406,7 +417,7 @@ impl Moving {
         self.row.partial = Partial::of(installed, self);
         let tables = self.chain.iter().flat_map(|it| it.work.keys());
         let in_place = tables
-            .map(|it| table_prefix(it))
+            .map(|it| stored_prefix(it))
             .filter(|it| !self.row.replaces(it));
         let in_place = in_place.collect();
         if let Some(stepping) = &mut self.row.stepping {
@@ -437,12 +448,10 @@ impl Moving {
     /// The way to its version from the one that runs.
     pub(crate) fn transition<'a>(&'a self, installed: &'a Installed) -> Transition<'a> {
         let runs_code = !matches!(self.row.phase, Phase::Indexes | Phase::Rewrite);
+        let chain = self.chain.as_deref();
         Transition {
-            old: installed.plugin.schema(),
-            new: self
-                .chain
-                .as_ref()
-                .map_or(self.plugin.schema(), |it| &it.schema),
+            old: chain.map_or(installed.plugin.schema(), Chain::old),
+            new: chain.map_or(self.plugin.schema(), |it| &it.schema),
             from: runs_code.then_some(installed.record.state_version),
         }
     }

@@ -26,6 +26,7 @@ pub(crate) fn is_possible(chain: &Chain, next: &Plugin) -> bool {
     let added = added
         .of_tables(|it| chain.work_of(&it.name) == Work::Patch && old.table(&it.name).is_some());
     chain.work.values().all(|it| *it != Work::Copy)
+        && !chain.reads_plain_keys()
         && added.prefixes().is_empty()
         && next.layouts().links().iter().all(|link| {
             let child = link.child_name();

@@ -2,7 +2,7 @@
 
 use hostd_protocol::Rejection;
 use hostd_protocol::cause::OverLimit;
-use hostd_protocol::cluster_version::VERSION_TRIGGERS;
+use hostd_protocol::cluster_version::{VERSION_COLLECTION_STEPS, VERSION_TRIGGERS};
 use hostd_protocol::timers::{job_of, job_row, parse_run};
 use hostd_store::{Writes, space_prefix};
 
@@ -49,7 +49,11 @@ fn check_restart(scope: &mut Scope, id: &[u8]) -> wasmtime::Result<()> {
     };
     let (task, writes) = changeable(scope)?;
     let (database, none) = (task.databases.get(), Writes::new());
-    let key = [&space_prefix(database.space), row].concat();
+    let space = match task.cluster_version {
+        VERSION_COLLECTION_STEPS.. => database.space_of(row),
+        _ => database.space,
+    };
+    let key = [&space_prefix(space), row].concat();
     let new = writes.get(&key[..]).cloned().flatten();
     let is_other = |old: &[u8]| {
         let new = new.as_deref().filter(|new| new.starts_with(token));

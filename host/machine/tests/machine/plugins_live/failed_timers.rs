@@ -27,7 +27,7 @@ fn with_many_failed() -> Cluster {
 }
 
 /// Fires all timers that are due, and returns their number.
-fn wake(cluster: &mut Cluster) -> i64 {
+pub(super) fn wake(cluster: &mut Cluster) -> i64 {
     let fired = std::iter::repeat_with(|| integer(&cluster.one(Command::Wake)));
     fired.take_while(|fired| *fired > 0).sum()
 }
@@ -232,8 +232,9 @@ fn a_timer_without_a_handler_fails_and_runs_with_a_version_that_has_one() {
         let poll = component("tests/fixtures/poll");
         let mut cluster = at_version(poll.clone(), version);
         cluster.call("remind tea").unwrap();
+        let next = component("tests/fixtures/poll-typed");
         cluster
-            .upgrade(&component("tests/fixtures/poll-typed"))
+            .upgrade(hostd_plugin_build::steps::without(&next))
             .unwrap();
         assert_eq!(wake(&mut cluster), 1);
         let timers = failed(&cluster.rig).into_iter();

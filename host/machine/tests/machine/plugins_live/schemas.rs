@@ -1,14 +1,12 @@
 //! Arguments, watches and upgrades of a plugin with tables.
 
-use std::sync::Arc;
-
 use hostd_machine::InitialSnapshotCursor;
 use hostd_protocol::{ChangeEvent, Command, PluginChange, PluginInfo, RejectionCode, Reply};
 use hostd_schema::Severity;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, activate, change, result, tally};
-use crate::common::{Built, Log, Rig, built, call, code, component, engine, integer};
+use crate::common::{Built, Log, Rig, built, call, code, integer};
 
 /// The versions, each compiled once.
 fn version(name: &str) -> &'static Built {
@@ -353,25 +351,4 @@ fn a_migration_that_gives_two_rows_one_key_fails() {
         "{reason}"
     );
     assert_eq!(checked(&cluster), ("1.0.0".into(), 2));
-}
-
-#[test]
-fn a_changed_type_in_a_map_is_refused_although_no_table_declares_it() {
-    let first = component("tests/fixtures/poll-typed");
-    let schema = Arc::clone(engine().compile(&first).unwrap().schema());
-    assert_eq!(schema.stored.keys().collect::<Vec<_>>(), ["Votes"]);
-    // The same code, but for the name of a field.
-    let mut next = first.clone();
-    for at in 0..next.len() - 4 {
-        if next[at..].starts_with(b"down") {
-            next[at..at + 4].copy_from_slice(b"away");
-        }
-    }
-    let mut cluster = Cluster::new(vec![component("tests/fixtures/poll")]);
-    cluster.call("vote 0 1 3").unwrap();
-    cluster.upgrade(&first).unwrap();
-    cluster.work();
-    let refused = cluster.upgrade(&next).unwrap_err().message;
-    let change = "type Votes is stored by position, and changes from (up, down) to (up, away)";
-    assert!(refused.contains(change), "{refused}");
 }

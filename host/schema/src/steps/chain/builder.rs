@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{Chain, Flow, Lane, Parent, REMOVED, Source, Stage, Work, narrows};
-use crate::compare::{Difference, tagged_differences};
+use crate::compare::{Difference, packed_differences, tagged_differences};
+use crate::steps::collections::{Collections, is_collection};
 use crate::steps::conform::retyped;
 use crate::steps::recorded::{imported, imported_fields};
 use crate::steps::{Direction, Step, Steps, TableAction, TableChange, seed_rows};
@@ -16,27 +17,72 @@ struct Builder<'a> {
     /// The position of its oldest step.
     first: usize,
     schema: Schema,
+    /// Those of the running version, and of the new one.
+    collections: [Collections; 2],
     flows: Vec<Flow>,
     /// The tables of the running version that a step erases, also those that an earlier version has removed.
     erased: BTreeSet<String>,
+    /// The tables whose rows a step takes to another one.
+    sources: BTreeSet<String>,
 }
 
 impl Chain {
     /// The way from `old` to `new` through the steps at these positions. `code` is the version that has them: the new one, or in
     /// a rollback the old one.
     pub fn new(
-        [old, new]: [&Schema; 2],
-        (steps, code): (&Steps, &Schema),
+        versions: [&Schema; 2],
+        code: (&Steps, &Schema),
         range: Range<usize>,
         direction: Direction,
     ) -> Self {
+        Self::build(versions, code, range, direction, code.0.has_collections())
+    }
+
+    /// The way of a rollback from `running` to `earlier`, which takes back the steps from position
+    /// `first` on, and counts what it would lose.
+    pub fn rollback([running, earlier]: [&Schema; 2], steps: &Steps, first: usize) -> Self {
+        let build = |versions, direction| {
+            Self::build(
+                versions,
+                (steps, running),
+                first..steps.all.len(),
+                direction,
+                true,
+            )
+        };
+        build([running, earlier], Direction::Down).guarded(build([earlier, running], Direction::Up))
+    }
+
+    fn build(
+        versions: [&Schema; 2],
+        (steps, code): (&Steps, &Schema),
+        range: Range<usize>,
+        direction: Direction,
+        covers_collections: bool,
+    ) -> Self {
+        let [mut old, mut new] = versions.map(Schema::clone);
+        let mut collections = <[Collections; 2]>::default();
+        if covers_collections {
+            let [before, after] = steps.recorded_around(range.clone());
+            let [from, to] = if direction == Direction::Up {
+                [before, after]
+            } else {
+                [after, before]
+            };
+            collections = [(&mut old, from), (&mut new, to)].map(|(schema, recorded)| {
+                Collections::add_to(schema, recorded.iter().map(|it| (&*it.0, &it.1[..])))
+            });
+        }
+        let old = &old;
         let mut builder = Builder {
             steps,
             direction,
             first: range.start,
-            schema: new.clone(),
+            schema: new,
+            collections,
             flows: old.tables.iter().map(|it| Flow::stored(old, it)).collect(),
             erased: BTreeSet::new(),
+            sources: BTreeSet::new(),
         };
         builder.schema.import(&old.types, "old");
         builder.schema.import(&code.types, "code");
@@ -56,7 +102,41 @@ impl Chain {
             builder.step(&steps.all[number], number);
             names.push(steps.all[number].name.clone());
         }
-        builder.finish(old, names)
+        Self {
+            covers_collections,
+            ..builder.finish(old, names)
+        }
+    }
+}
+
+impl Steps {
+    /// The collections that a version can have without declaring them, with their fields: before these
+    /// steps, and after them. One that a step only records may have data already.
+    fn recorded_around(&self, range: Range<usize>) -> [Vec<(String, Vec<Field>)>; 2] {
+        let steps = &self.all[range.clone()];
+        let [mut before, after] = [range.start, range.end].map(|end| {
+            let recorded = Schema::recorded_by(&self.all[..end]).expect("steps are valid");
+            let changes = || self.all[..end].iter().flat_map(|it| &it.tables);
+            let is_exact = |name: &str| {
+                changes()
+                    .rfind(|it| it.table == name)
+                    .is_some_and(|it| it.exact_types)
+            };
+            let exact = recorded.tables.iter().filter(|it| is_exact(&it.name));
+            let exact = exact.map(|it| (it.name.clone(), recorded.row_fields(it).to_vec()));
+            let implicit = steps
+                .iter()
+                .flat_map(Step::subjects)
+                .map(|it| (it.to_owned(), Vec::new()));
+            exact.chain(implicit).collect::<Vec<_>>()
+        });
+        let changes = steps
+            .iter()
+            .flat_map(|it| &it.tables)
+            .filter(|it| it.exact_types);
+        let created = changes.filter(|it| it.action == TableAction::Create && !it.has_code());
+        before.extend(created.map(|it| (it.table.clone(), it.after.clone())));
+        [before, after]
     }
 }
 
@@ -183,6 +263,7 @@ impl Builder<'_> {
             let [from, to] = if is_up { names } else { [names[1], names[0]] };
             let at = self.flows.iter().position(|it| it.name == from);
             let mut flow = at.map(|at| self.flows.remove(at)).unwrap_or_default();
+            flow.is_named = true;
             match (change.action, is_up) {
                 (TableAction::Erase, _) => {
                     self.erased
@@ -199,7 +280,10 @@ impl Builder<'_> {
                 _ => {}
             }
             to.clone_into(&mut flow.name);
+            self.sources
+                .extend(change.fill_from.clone().filter(|_| is_up));
             if from != to {
+                self.sources.insert(from.to_owned());
                 flow.change(Work::Copy);
             }
             let key = if is_up { &change.key } else { &change.old_key };
@@ -512,7 +596,11 @@ impl Builder<'_> {
             findings: Vec::new(),
             begins_empty: BTreeSet::new(),
             revives_changed: false,
+            covers_collections: false,
+            undeclared: BTreeSet::new(),
             old: old.clone(),
+            old_collections: Collections::default(),
+            new_collections: Collections::default(),
             lanes: Vec::new(),
             guard: None,
         };
@@ -526,6 +614,7 @@ impl Builder<'_> {
             if flow.is_changed && old.table(&flow.name).is_none() && !flow.is_revived {
                 chain.begins_empty.insert(flow.name.clone());
             }
+            self.repack(&mut flow);
             if flow.work == Work::None || flow.lanes.is_empty() {
                 continue;
             }
@@ -566,12 +655,19 @@ impl Builder<'_> {
                 chain.work.entry(name.clone()).or_insert(Work::Read);
             }
         }
+        // No record says whether an undeclared collection has data, so the migration looks.
+        let used = self.sources.iter().chain(&chain.begins_empty);
+        for name in used.filter(|it| is_collection(it) && old.table(it).is_none()) {
+            chain.work.entry(name.clone()).or_insert(Work::Read);
+            chain.undeclared.insert(name.clone());
+        }
         for name in self.erased {
             let mut flow = Flow {
                 name,
                 ..Flow::default()
             };
-            if old.table(&flow.name).is_some() {
+            let is_moved = is_collection(&flow.name) && chain.fills_from(&flow.name);
+            if old.table(&flow.name).is_some() && !is_moved {
                 flow.note(
                     Severity::Breaks,
                     "",
@@ -586,7 +682,46 @@ impl Builder<'_> {
             conversions,
             ..self.schema
         };
+        [chain.old_collections, chain.new_collections] = self.collections;
         chain
+    }
+
+    /// Decides whether a collection is copied. Its packed values also change where a row would
+    /// stay, as with a wider number. A patch cannot hold its empty values.
+    fn repack(&self, flow: &mut Flow) {
+        let [old, new] = &self.collections;
+        let Some(target) = new.get(&flow.name) else {
+            return;
+        };
+        if flow.work == Work::Patch {
+            flow.work = Work::Copy;
+        }
+        let Some(source) = flow.origin.as_ref().and_then(|it| old.get(it)) else {
+            return;
+        };
+        let is_down = self.direction == Direction::Down;
+        let (from, to) = (source.packed_type(), target.packed_type());
+        let found = packed_differences((old.schema(), &from), (new.schema(), &to));
+        if !found
+            .iter()
+            .any(|it| it.misreads() || (is_down && *it == Difference::FieldRemoved))
+        {
+            return;
+        }
+        let has_code = flow
+            .lanes
+            .iter()
+            .flat_map(|it| &it.stages)
+            .any(|it| it.function.is_some());
+        if old.schema().can_unpack(&from) && new.schema().can_unpack(&to) {
+            if flow.is_named || is_down {
+                flow.work = Work::Copy;
+            }
+        } else if flow.work == Work::Copy && !has_code {
+            let change = "has another type, whose stored bytes only code can convert".into();
+            let advice = format!("write the step with --convert {}", flow.name);
+            flow.note(Severity::Misreads, "", change, &advice);
+        }
     }
 
     /// Finds what the new version changes in a table beyond its steps.

@@ -10,10 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::builder::check_renames;
 use super::Direction;
+use super::collections::{Collections, PLAIN_KEYS, is_collection, key_in};
 use super::conform::OldNames;
 use super::guard::Guard;
+use super::run::OwnedPair;
 use crate::compare::tagged_differences;
-use crate::{Field, Finding, Schema};
+use crate::{Field, Finding, Pair, Schema};
 
 /// What a finding says of a field whose values are erased.
 pub(super) const REMOVED: &str = "is removed";
@@ -36,6 +38,7 @@ pub enum Work {
 #[derive(Clone, Debug)]
 pub struct Chain {
     /// The new version's schema, with a conversion for each table whose rows may change, and the types of all stages.
+    /// If the chain [covers collections](Self::covers_collections), each of them is a table in it.
     pub schema: Schema,
     /// Whether the steps run, or are taken back.
     pub direction: Direction,
@@ -50,7 +53,13 @@ pub struct Chain {
     /// Whether it brings a removed table back whose rows an earlier step may have changed. They are right only if both steps
     /// ran in one deploy.
     pub revives_changed: bool,
+    /// Whether it can change collections. Those of cluster version 16 change only tables.
+    pub covers_collections: bool,
+    /// The collections that steps use, and whose types in the running version are unknown. They must be empty.
+    pub(super) undeclared: BTreeSet<String>,
     pub(super) old: Schema,
+    pub(super) old_collections: Collections,
+    pub(super) new_collections: Collections,
     pub(super) lanes: Vec<Lane>,
     pub(super) guard: Option<Box<Guard>>,
 }
@@ -118,13 +127,15 @@ pub(super) struct Flow {
     /// Whether a step changes its rows. Seeds only add some.
     is_changed: bool,
     is_revived: bool,
+    /// Whether a step names it.
+    is_named: bool,
     /// The places whose loss the steps declare, by their names in the running version.
     drops: Vec<String>,
     findings: Vec<Finding>,
 }
 
 impl Chain {
-    /// The running version's schema.
+    /// The running version's schema. As in [`Self::schema`], collections are tables in it.
     pub fn old(&self) -> &Schema {
         &self.old
     }
@@ -135,9 +146,48 @@ impl Chain {
     }
 
     /// The name that a table of the running version gets, if its rows pass the chain.
-    pub(crate) fn new_name<'a>(&'a self, table: &'a str) -> Option<&'a str> {
+    pub fn new_name<'a>(&'a self, table: &'a str) -> Option<&'a str> {
         let lane = self.lanes_of(table).find(|it| !it.is_fill);
         lane.map(|it| &*it.into)
+    }
+
+    /// Whether it reads the plain keys. They have no common prefix, so all data are copied then.
+    pub fn reads_plain_keys(&self) -> bool {
+        self.work.contains_key(PLAIN_KEYS)
+    }
+
+    /// The name of the table or collection that has a stored key, if the chain has work for it.
+    pub fn subject_of(&self, key: &[u8]) -> Option<&str> {
+        let mut names = self.work.keys().map(String::as_str);
+        names.find(|name| key_in(name, key).is_some())
+    }
+
+    /// The same for collections alone.
+    pub fn collection_of(&self, key: &[u8]) -> Option<&str> {
+        let may_be = self.covers_collections && key.first() != Some(&crate::ROW_TAG);
+        may_be.then(|| self.subject_of(key))?
+    }
+
+    /// The entries of collections among old and new pairs, as rows of [`Self::old`] and
+    /// [`Self::schema`]. Other pairs stay as they are.
+    pub fn as_rows(&self, [old, new]: [&[Pair<'_>]; 2]) -> [Vec<OwnedPair>; 2] {
+        [(&self.old_collections, old), (&self.new_collections, new)].map(|(collections, pairs)| {
+            let row = |&(key, value): &Pair<'_>| match self.collection_of(key) {
+                Some(_) => collections.as_row((key, value)),
+                None => Some((key.to_vec(), value.to_vec())),
+            };
+            pairs.iter().filter_map(row).collect()
+        })
+    }
+
+    /// The name of a collection's stored key in the running version, such as `map/votes/7`.
+    pub fn old_key_name(&self, key: &[u8]) -> Option<String> {
+        self.old_collections.key_name(key)
+    }
+
+    /// The same in the new version.
+    pub fn new_key_name(&self, key: &[u8]) -> Option<String> {
+        self.new_collections.key_name(key)
     }
 
     /// Whether it writes no row in any cluster.
@@ -186,7 +236,8 @@ impl Chain {
 }
 
 fn narrows(old: &Schema, table: &crate::Table, new: &Schema) -> bool {
-    new.table(&table.name).is_some_and(|next| {
+    let next = new.table(&table.name).filter(|it| !is_collection(&it.name));
+    next.is_some_and(|next| {
         let found = tagged_differences((old, &table.row), (new, &next.row));
         found.iter().any(|it| it.1.narrows())
     })

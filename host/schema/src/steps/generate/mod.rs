@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::collections::{self, Collections, Kind};
 use super::recorded::imported;
 use super::{Lookup, Step, TableAction, TableChange};
 use crate::compare::{Difference, tagged_differences};
@@ -38,12 +39,33 @@ pub struct Request {
     pub erasures: BTreeSet<String>,
     /// The tables that get code even if they need none.
     pub conversions: BTreeSet<String>,
-    /// For some new tables, the table that fills it.
+    /// For some tables, the table that fills it.
     pub fills: BTreeMap<String, String>,
     /// For some tables, the fields that the code reads through references.
     pub lookups: BTreeMap<String, Vec<String>>,
     /// For some tables, rows in typed JSON.
     pub seeds: BTreeMap<String, Vec<Value>>,
+}
+
+impl Request {
+    /// The tables and collections that it expects before the step, and after it.
+    fn subjects(&self) -> [Vec<&str>; 2] {
+        let used = || self.conversions.iter().chain(self.fills.values());
+        let is_new = |name: &&String| self.renames.values().any(|it| it == *name);
+        let is_gone =
+            |name: &&String| self.renames.contains_key(*name) || self.erasures.contains(*name);
+        let before = used()
+            .filter(|it| !is_new(it))
+            .chain(self.renames.keys())
+            .chain(&self.erasures);
+        let after = used()
+            .filter(|it| !is_gone(it))
+            .chain(self.renames.values());
+        [
+            before.map(String::as_str).collect(),
+            after.map(String::as_str).collect(),
+        ]
+    }
 }
 
 /// Something is gone, and may have been renamed.
@@ -87,6 +109,11 @@ pub struct Draft {
 /// A rename is possible and not decided, or an option fits nothing.
 pub fn draft(steps: &[Step], current: &Schema, request: &Request) -> Result<Draft, Refusal> {
     let mut schema = Schema::recorded_by(steps)?;
+    let [before, after] = request.subjects();
+    schema.tables.extend(collections::implicit_tables(before));
+    let mut current = current.clone();
+    let declared = Collections::add_to(&mut current, []);
+    current.tables.extend(collections::implicit_tables(after));
     schema.import(&current.types, CURRENT);
     let import = |table: &Table| Table {
         row: imported(&table.row, CURRENT),
@@ -110,6 +137,10 @@ pub fn draft(steps: &[Step], current: &Schema, request: &Request) -> Result<Draf
     }
     if !drafter.questions.is_empty() {
         return Err(Refusal::Unclear(drafter.questions));
+    }
+    for change in &mut changes {
+        change.exact_types = declared.has_exact_types(&change.table);
+        collections::validate(change).map_err(|problem| format!("{}: {problem}", change.table))?;
     }
     Ok(Draft {
         code: drafter.code(&changes)?,
@@ -190,7 +221,9 @@ impl<'a> Drafter<'a> {
             let is_new = |it: &&Table| {
                 self.predecessor(&it.name).is_none() && !request.fills.contains_key(&it.name)
             };
+            let kind = Kind::of(name);
             let similar = (self.tables.iter().filter(is_new))
+                .filter(|it| Kind::of(&it.name) == kind && kind != Some(Kind::Job))
                 .filter(|it| are_alike(schema, &key_type(schema, old), &key_type(schema, it)));
             let candidates: Vec<_> = similar.map(|it| it.name.clone()).collect();
             if !is_erased && !is_removed && !candidates.is_empty() {
@@ -199,6 +232,11 @@ impl<'a> Drafter<'a> {
             }
             let (action, effect) = if is_erased {
                 (TableAction::Erase, "is removed, and its rows are deleted")
+            } else if kind == Some(Kind::Job) {
+                (
+                    TableAction::Remove,
+                    "is removed, so its pending jobs would fail",
+                )
             } else {
                 (
                     TableAction::Remove,
@@ -206,11 +244,15 @@ impl<'a> Drafter<'a> {
                 )
             };
             self.effects.push(format!("{name} {effect}"));
+            let recorded = schema
+                .row_fields(old)
+                .iter()
+                .filter(|_| !collections::is_implicit(name));
             changes.push(TableChange {
                 table: name.clone(),
                 action,
                 old_key: old.key.clone(),
-                before: schema.row_fields(old).to_vec(),
+                before: recorded.cloned().collect(),
                 ..TableChange::default()
             });
         }
@@ -247,8 +289,9 @@ impl<'a> Drafter<'a> {
         let mut change = unchanged.clone();
         match self.predecessor(name) {
             Some(old) => self.alter(old, table, &mut change),
-            None => self.create(table, &mut change)?,
+            None => self.create(table, &mut change),
         }
+        self.fill(&mut change)?;
         if change.has_code() {
             self.look_up(&mut change);
         }
@@ -263,23 +306,42 @@ impl<'a> Drafter<'a> {
         Ok((change != unchanged).then_some(change))
     }
 
-    fn create(&mut self, table: &Table, change: &mut TableChange) -> Result<(), String> {
+    fn create(&mut self, table: &Table, change: &mut TableChange) {
         let name = &table.name;
         change.action = TableAction::Create;
         change.key.clone_from(&table.key);
         change.after = self.schema.row_fields(table).to_vec();
+        if !self.request.fills.contains_key(name) {
+            let effect = if Kind::of(name).is_some() {
+                IS_NEW
+            } else {
+                IS_NEW_TABLE
+            };
+            self.effects.push(format!("{name} {effect}"));
+        }
+    }
+
+    fn fill(&mut self, change: &mut TableChange) -> Result<(), String> {
+        let name = &change.table;
         let Some(source) = self.request.fills.get(name) else {
-            self.effects.push(format!("{name} {IS_NEW_TABLE}"));
             return Ok(());
         };
-        let source = self.recorded(source).ok_or_else(|| {
-            format!("--fill {name}={source}: no step has recorded a table {source}")
-        })?;
+        let refusal = |problem| format!("--fill {name}={source}: {problem}");
+        if change.convert || !change.rename.is_empty() || name == source {
+            return Err(refusal(format!(
+                "a step can either change {name} or fill it from another table; write two steps"
+            )));
+        }
+        let source = (self.recorded(source))
+            .ok_or_else(|| refusal(format!("no step has recorded a table {source}")))?;
         self.note_use("fill", name, true);
-        self.effects.push(format!(
-            "{name} is a new table, which code fills from {}",
-            source.name
-        ));
+        self.effects.push(match change.action {
+            TableAction::Create => format!(
+                "{name} is a new table, which code fills from {}",
+                source.name
+            ),
+            _ => format!("code adds rows to {name} from {}", source.name),
+        });
         change.fill_from = Some(source.name.clone());
         Ok(())
     }
@@ -437,12 +499,12 @@ impl<'a> Drafter<'a> {
         check(
             "convert",
             request.conversions.iter().collect(),
-            "the plugin has no such table that a step has recorded",
+            "the plugin has no such table or declared collection that a step has recorded",
         )?;
         check(
             "fill",
             request.fills.keys().collect(),
-            "the plugin has no such new table",
+            "the plugin has no such table",
         )?;
         check(
             "seed",

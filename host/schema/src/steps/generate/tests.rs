@@ -334,3 +334,62 @@ proptest! {
         }
     }
 }
+
+/// A plugin with the job `purge` and a map with this name, whose states and values have this type.
+fn with_collections(map: &str, ty: &Value) -> Schema {
+    let jobs = json!([{"name": "purge", "key": "unit", "state": ty}]);
+    let stored = json!({format!("Map {map}"): {"tuple": ["text", ty]}, "Counter next": "i64"});
+    serde_json::from_value(json!({"jobs": jobs, "stored": stored})).unwrap()
+}
+
+#[test]
+fn jobs_and_declared_collections_are_recorded_and_compared_as_tables() {
+    let packed = |ty: &str| json!({"packed_record": [{"name": "at", "type": ty}]});
+    let (mut steps, plain) = (Vec::new(), Request::default());
+    let mut effects = |map, ty, request| {
+        let drafted = add(&mut steps, &with_collections(map, &packed(ty)), request);
+        drafted.map(|it| (it.effects, it.code.functions.len()))
+    };
+    assert_eq!(
+        effects("a", "u32", &plain).unwrap().0,
+        ["job/purge is new", "map/a is new"]
+    );
+    assert_eq!(effects("a", "u32", &plain).unwrap().0, [""; 0]);
+    let (wider, functions) = effects("a", "u64", &plain).unwrap();
+    assert_eq!(
+        (&*wider[0], functions),
+        ("job/purge.state.at changes from u32 to u64", 0)
+    );
+    assert_eq!(effects("a", "text", &plain).unwrap().1, 4);
+    let (gone, candidates) = ("map/a".into(), vec!["map/b".into()]);
+    assert_eq!(
+        effects("b", "text", &plain),
+        Err(Refusal::Unclear(vec![Question { gone, candidates }]))
+    );
+    let renamed = renaming(&[("map/a", "map/b")]);
+    assert_eq!(
+        effects("b", "text", &renamed).unwrap().0,
+        ["map/a is renamed to map/b"]
+    );
+}
+
+#[test]
+fn counters_and_plain_keys_need_no_record() {
+    let (schema, mut steps) = (users(json!({})), Vec::new());
+    add(&mut steps, &schema, &Request::default()).unwrap();
+    let mut request = renaming(&[("counter/a", "counter/b")]);
+    request.conversions.insert("counter/b".into());
+    request.fills.insert("users".into(), "plain/keys".into());
+    request.erasures.insert("plain/keys".into());
+    let drafted = add(&mut steps, &schema, &request).unwrap();
+    let effects = [
+        "plain/keys is removed, and its rows are deleted",
+        "code adds rows to users from plain/keys",
+        "counter/a is renamed to counter/b",
+        "code converts each row of counter/b",
+    ];
+    assert_eq!(drafted.effects, effects);
+    assert_recorded(&steps, &schema);
+    let across = draft(&steps, &schema, &renaming(&[("counter/a", "plain/keys")]));
+    assert!(matches!(across, Err(Refusal::Wrong(it)) if it.contains("cannot change what kind")));
+}

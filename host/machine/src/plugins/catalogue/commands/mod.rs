@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use hostd_protocol::cause::OverLimit;
 use hostd_protocol::cluster_version::{
-    VERSION_ACCOUNTING, VERSION_CHANGES, VERSION_DATABASES, VERSION_PARTIAL_INDEXES,
-    VERSION_SCHEMA, VERSION_STEPS, VERSION_STRICT, VERSION_VERDICTS,
+    VERSION_ACCOUNTING, VERSION_CHANGES, VERSION_COLLECTION_STEPS, VERSION_DATABASES,
+    VERSION_PARTIAL_INDEXES, VERSION_SCHEMA, VERSION_STEPS, VERSION_STRICT, VERSION_VERDICTS,
 };
 use hostd_protocol::migration::{UNREADABLE_STATE, UpgradeOptions};
 use hostd_protocol::{FailedMigration, Limits, Outcome, Rejection, RejectionCode, Reply};
@@ -605,6 +605,13 @@ fn instead_of(record: &Record, version: &Plugin, cluster_version: u32) -> String
     if record.keeps(&version.digest()) {
         return format!(
             "a migration cannot be undone: upgrade to a version that reads {present}, or restore a snapshot from before it"
+        );
+    }
+    if cluster_version >= VERSION_COLLECTION_STEPS {
+        return format!(
+            "if this cluster is behind, first deploy the last build that has conversions. If the code can use the data \
+             unchanged, or after its steps, add {}",
+            language.reads(present)
         );
     }
     format!("its code needs {}", language.read_state_version(present))

@@ -1,9 +1,8 @@
-//! A migration accounts for the data: the count of what a migration as a whole writes, and at the end the
-//! verdict on its report and the sequences of its tables.
+//! A migration accounts for the data: its report, and at the end the verdict on that and the sequences of its tables.
 
 use hostd_protocol::cluster_version::VERSION_WIPES;
 use hostd_protocol::migration::MigrationReport;
-use hostd_schema::steps::Work;
+use hostd_schema::steps::{Work, is_collection};
 use hostd_schema::{Ledger, Obstacles, Wipes, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
@@ -11,7 +10,6 @@ use super::Migrator;
 use super::convert::Converter;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
-use crate::data::tables::indexes::Indexes;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::halt::Halt;
 use crate::plugins::migrations::in_space;
@@ -29,6 +27,9 @@ impl Migrator<'_> {
         let mut report = transition.report();
         let work = |name: &str| moving.chain.as_ref().map(|it| it.work_of(name));
         report.tables.retain(|name, _| {
+            if is_collection(name) {
+                return work(name) == Some(Work::Copy);
+            }
             moving.row.replaces(&table_prefix(name)) || work(name) == Some(Work::Patch)
         });
         if accounting
@@ -71,51 +72,6 @@ impl Migrator<'_> {
     pub(super) fn obstacles(&self, id: u32) -> Result<Obstacles, Fault> {
         let ledger = migrations::report(self.cx.layers, id)?;
         Ok(ledger.map(|it| it.obstacles).unwrap_or_default())
-    }
-
-    /// Counts what a step of a migration as a whole writes, each row against the old one with its key. Adds the report to
-    /// the writes.
-    pub(super) fn count_step(
-        &self,
-        installed: &Installed,
-        moving: &Moving,
-        writes: &mut Writes,
-    ) -> Result<(), Fault> {
-        let Some(accounting) = &moving.row.accounting else {
-            return Ok(());
-        };
-        let (layers, transition) = (&self.cx.layers, moving.transition(installed));
-        let mut ledger = migrations::report(layers, installed.id)?.unwrap_or_default();
-        let dates = accounting.correction();
-        let indexes = Indexes::of(transition.new).prefixes();
-        for (database, space) in installed.databases.iter().zip(moving.row.spaces()) {
-            for (key, write) in &*writes {
-                let Some(own) = key.strip_prefix(&space_prefix(space)) else {
-                    continue;
-                };
-                if transition.new.is_sequence(own)
-                    || indexes.iter().any(|index| own.starts_with(index))
-                {
-                    continue;
-                }
-                let is_erased = accounting.rewritten_table(own).is_some()
-                    && transition.old.table_of(own).is_none();
-                let old = layers
-                    .get(&in_space(database.space_of(own), own))?
-                    .filter(|_| !is_erased);
-                let before = layers.get(key)?;
-                let [old, before] =
-                    [&old, &before].map(|row| row.as_ref().map(|row| (own, &*row.value)));
-                let after = write.as_deref().map(|value| (own, value));
-                let [old, before, after] = [&old, &before, &after].map(Option::as_slice);
-                transition.count(&mut ledger, old, before, -1, dates);
-                let loses = transition.count(&mut ledger, old, after, 1, dates);
-                if accounting.takes_samples {
-                    transition.sample(&mut ledger.report, [old, after], loses, dates);
-                }
-            }
-        }
-        migrations::set_report(layers, installed.id, Some(&ledger), writes)
     }
 
     /// Completes the report of a migration that has converted all rows. It fails if it would lose data without consent.

@@ -2,12 +2,15 @@
 //! the old version writes one that it has passed.
 
 use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use hostd_protocol::cause::MigrationFailure;
-use hostd_protocol::cluster_version::{VERSION_LISTED_DUPLICATES, VERSION_TURNS};
+use hostd_protocol::cluster_version::{
+    VERSION_COLLECTION_STEPS, VERSION_LISTED_DUPLICATES, VERSION_TURNS,
+};
 use hostd_protocol::{Access, Rejection};
-use hostd_schema::{Language, Ledger, Table, Transition};
+use hostd_schema::{Language, Ledger, Transition};
 use hostd_store::{Key, Layers, Value, Writes, space_prefix};
 
 use super::Migrator;
@@ -80,7 +83,7 @@ impl<'a, 'm> Converter<'a, 'm> {
             }
             let new = self.convert(database, old, &Writes::new(), 1)?;
             // A counter in the plugin's memory would begin again at each checkpoint.
-            let table = self.checked_table(&old.0).map(|table| &table.name);
+            let table = self.checked_table(&old.0);
             if table.is_some() && table != probed {
                 probed = table;
                 if self.convert(database, old, &Writes::new(), 0)? != new {
@@ -292,7 +295,16 @@ impl<'a, 'm> Converter<'a, 'm> {
 
     /// Counts old pairs and those that they become `sign` times in the report.
     pub(super) fn count(&mut self, accounting: &Accounting, pairs: [&[Pair]; 2], sign: i64) {
-        let ([before, after], dates) = (pairs.map(borrowed), accounting.correction());
+        let ([mut before, mut after], dates) = (pairs.map(borrowed), accounting.correction());
+        let chain = self
+            .moving
+            .chain
+            .as_ref()
+            .filter(|it| it.covers_collections);
+        let rows = chain.map(|it| it.as_rows([&before, &after]));
+        if let Some([old, new]) = &rows {
+            [before, after] = [old, new].map(|it| borrowed(it));
+        }
         let loses = self
             .transition
             .count(&mut self.ledger, &before, &after, sign, dates);
@@ -335,30 +347,6 @@ impl<'a, 'm> Converter<'a, 'm> {
                 .erased += sign * erased;
         }
         Ok(pair)
-    }
-
-    /// Lets the new version's code convert a pair.
-    pub(crate) fn translate(
-        &mut self,
-        database: usize,
-        (key, value): &Pair,
-    ) -> Result<Vec<Pair>, Halt> {
-        let (from, pair) = (
-            self.installed.record.state_version,
-            (key.clone().into(), value.clone().into()),
-        );
-        let pairs = self.call(from, (database, key), pair)?;
-        let pairs = pairs.map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
-        if pairs.iter().any(|(key, _)| !self.moving.row.replaces(key)) {
-            return Err(format!(
-                "a conversion writes outside the tables and jobs that the schema's `conversions` name ({}); name them, or \
-                 leave out `converts_only_listed`",
-                self.place(key)
-            )
-            .into());
-        }
-        self.check_sizes(&pairs, key)?;
-        Ok(pairs)
     }
 
     /// Calls the export `migrate-key`. Its random numbers depend on `database` and `key`.
@@ -427,7 +415,9 @@ impl<'a, 'm> Converter<'a, 'm> {
             if self.must_be_new(&key) && self.layers().get_with(&self.writes, &key)?.is_some() {
                 let name = match schema.table_of(own_part(&key)) {
                     Some((table, primary)) => indexes::row_name(schema, table, primary),
-                    None => own_part(&key).escape_ascii().to_string(),
+                    None => (self.moving.chain.as_ref())
+                        .and_then(|it| it.new_key_name(own_part(&key)))
+                        .unwrap_or_else(|| own_part(&key).escape_ascii().to_string()),
                 };
                 let problem = format!("the migration gives two rows the key {name}");
                 let Some(old_key) = old_key.filter(|_| self.lists_duplicates) else {
@@ -453,30 +443,44 @@ impl<'a, 'm> Converter<'a, 'm> {
         }
     }
 
-    /// The table of an old row whose conversion is checked for giving the same result each time.
-    fn checked_table(&self, key: &[u8]) -> Option<&'a Table> {
-        let row = &self.moving.row;
-        let (table, _) = self.transition.old.table_of(key)?;
-        (row.accounting.is_some() && row.phase == Phase::Keys).then_some(table)
+    /// The table or collection of an old row whose conversion is checked for giving the same result
+    /// each time.
+    fn checked_table(&self, key: &[u8]) -> Option<&'a str> {
+        let Moving { row, chain, .. } = self.moving;
+        let table = self.transition.old.table_of(key).map(|it| &*it.0.name);
+        let name = table.or_else(|| chain.as_ref()?.collection_of(key))?;
+        (row.accounting.is_some() && row.phase == Phase::Keys).then_some(name)
     }
 
     fn not_repeatable(&self, key: &[u8]) -> Halt {
+        let advice = match self.migrator.cx.cluster_version {
+            VERSION_COLLECTION_STEPS.. => "",
+            _ => ". To number rows, migrate as a whole",
+        };
         Halt::Failed(format!(
             "a conversion gives another result when it is repeated ({}); it may use its row, the time and random numbers, but \
-             no other data and no global variable. To number rows, migrate as a whole",
+             no other data and no global variable{advice}",
             self.place(key)
         ))
     }
 
     /// Where an old key is, for a message.
     pub(super) fn place(&self, key: &[u8]) -> String {
-        let schema = self.transition.old;
+        let schema = self.installed.plugin.schema();
         match schema
             .table_of(key)
             .filter(|_| self.moving.row.accounting.is_some())
         {
             Some((table, primary)) => {
                 format!("at the row {}", indexes::row_name(schema, table, primary))
+            }
+            None if let Some(name) = self
+                .moving
+                .chain
+                .as_ref()
+                .and_then(|it| it.old_key_name(key)) =>
+            {
+                format!("at {name}")
             }
             None => format!("at the key {}", key.escape_ascii()),
         }
@@ -521,7 +525,9 @@ impl Migrator<'_> {
     }
 }
 
-fn borrowed(pairs: &[Pair]) -> Vec<hostd_schema::Pair<'_>> {
+fn borrowed<T: Deref<Target = [u8]>>(
+    pairs: &[(impl Deref<Target = [u8]>, T)],
+) -> Vec<hostd_schema::Pair<'_>> {
     pairs
         .iter()
         .map(|(key, value)| (&**key, &**value))

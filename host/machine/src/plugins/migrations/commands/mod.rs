@@ -5,6 +5,7 @@
 //! What ends a migration is a text for its record, the same on every replica.
 
 mod account;
+mod compat;
 pub(crate) mod convert;
 mod fill;
 mod gate;
@@ -321,38 +322,6 @@ impl<'a> Migrator<'a> {
             self.put_migration(installed.id, moving);
         }
         Ok(())
-    }
-
-    /// One step of the new version on the copy.
-    fn step(&mut self, installed: &Installed, mut moving: Moving) -> Result<(), Halt> {
-        let (from, cursor) = (installed.record.state_version, moving.row.cursor.clone());
-        let mut next = None;
-        let finished = self.migrating(installed, &moving, Access::Write, |instance, task| {
-            instance.migrate(task, from, cursor, &mut next)
-        })?;
-        let writes = finished.and_then(|ran| ran.outcome.map(|_| ran.writes));
-        let mut writes = writes.map_err(|rejection| rejection.to_string())?;
-        self.count_step(installed, &moving, &mut writes)?;
-        self.write_new(installed, &moving, writes)?;
-        if next.is_none() {
-            let Some(database) = self.next_with_keys(installed, &moving) else {
-                return self.reach_gate(installed, moving);
-            };
-            moving.row.others.database = database;
-        }
-        moving.row.cursor = next.unwrap_or_default();
-        self.put_migration(installed.id, moving);
-        Ok(())
-    }
-
-    /// The next database that has anything to migrate.
-    fn next_with_keys(&self, installed: &Installed, moving: &Moving) -> Option<usize> {
-        let mut later = moving.row.others.database + 1..moving.row.spaces().count();
-        later.find(|number| {
-            let usage = self.cx.usage();
-            let mut spaces = installed.databases[*number].spaces();
-            spaces.any(|space| usage.get(&space).is_some_and(|usage| usage.keys > 0))
-        })
     }
 
     /// Runs the new version's code on the new key space.

@@ -1,4 +1,4 @@
-//! Runs named steps on the engine of conversions: `hostd_schema::steps` says what becomes of a row, and this module lends it
+//! Runs named steps: `hostd_schema::steps` says what becomes of a row, and this module lends it
 //! the plugin's functions and the stored rows. It also writes seed rows and id sequences.
 
 use std::collections::BTreeSet;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_protocol::{Rejection, RejectionCode};
-use hostd_schema::steps::{Chain, Environment, FUNCTION_CALL, Work};
+use hostd_schema::steps::{Chain, Environment, FUNCTION_CALL, Work, is_collection};
 use hostd_schema::{End, table_prefix};
 use hostd_store::{Key, Span, Value, Writes, prefix_end, space_prefix};
 
@@ -103,6 +103,13 @@ impl Converter<'_, '_> {
         let Some((key, value)) = input else {
             return Ok(Vec::new());
         };
+        let table = chain.old().table_of(&old.0).map(|it| &*it.0.name);
+        let table = table.or_else(|| chain.collection_of(&old.0));
+        // A copy of all data also meets keys that no step knows.
+        if self.moving.row.partial.is_none() && table.or_else(|| chain.subject_of(&old.0)).is_none()
+        {
+            return Ok(vec![(key, value)]);
+        }
         let mut lent = Lent {
             converter: self,
             database,
@@ -144,7 +151,6 @@ impl Converter<'_, '_> {
         self.check_sizes(&own, &old.0)?;
         self.check_sizes(&new, &old.0)?;
         self.count(accounting, [&[], &new], sign);
-        let table = chain.old().table_of(&old.0).map(|it| &it.0.name);
         let is_replaced = self.moving.row.replaces(&old.0);
         if table.is_some_and(|it| is_replaced || chain.work_of(it) == Work::Patch) {
             self.count(accounting, [std::slice::from_ref(old), &own], sign);
@@ -374,7 +380,7 @@ impl Migrator<'_> {
             .schema
             .tables
             .iter()
-            .filter(|it| moving.row.replaces(&it.prefix()))
+            .filter(|it| moving.row.replaces(&it.prefix()) && !is_collection(&it.name))
         {
             let (origin, makes_ids) = chain.sequence_of(&table.name);
             let key = origin

@@ -1,6 +1,7 @@
 //! Each migration runs exactly once: named steps, and the guards of conversions.
 
 mod cases;
+mod collections;
 mod conversions;
 mod team;
 

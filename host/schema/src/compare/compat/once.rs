@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::difference::{Difference, Encoding, differences};
-use super::{Report, Severity};
+use crate::compare::difference::{Difference, Encoding, differences};
+use crate::compare::{Report, Severity};
 use crate::{Conversion, Language, Schema};
 
 /// The subject of code that gets the keys which no listed conversion has.

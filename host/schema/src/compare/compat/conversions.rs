@@ -1,33 +1,14 @@
 //! Finds what can be told of a migration's conversions of tables before any row is converted.
 
-use super::{Report, Severity, Upgrade};
+use crate::compare::{Report, Severity, Upgrade};
 use crate::{Conversion, Table, Transition, paths};
 
-impl<'a> Upgrade<'a> {
-    /// The way from the running version to the next, if the migration accounts for the data.
-    pub(super) fn transition(&self) -> Option<Transition<'a>> {
-        Some(Transition {
-            old: self.running.filter(|_| self.accounts)?,
-            new: self.next,
-            from: self.migrates.then_some(self.state_version),
-        })
-    }
-
-    pub(super) fn compare_conversions(&self, report: &mut Report) {
-        let Some(transition) = self.transition() else {
+impl Upgrade<'_> {
+    pub(in crate::compare) fn compare_conversions(&self, report: &mut Report) {
+        // A chain has its own findings.
+        let Some(transition) = self.transition().filter(|_| self.chain.is_none()) else {
             return;
         };
-        for leftover in transition.leftovers(self.writers) {
-            let change = format!(
-                "was removed, and may still have values that version {} has stored",
-                leftover.version
-            );
-            report.add(Severity::Warning, leftover.place, &change, "");
-        }
-        // A chain has its own findings.
-        if self.chain.is_some() {
-            return;
-        }
         for table in &transition.old.tables {
             let own: Vec<_> = transition
                 .conversions()
