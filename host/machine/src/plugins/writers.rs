@@ -319,33 +319,30 @@ fn lost_collections(
 ) -> Result<(), Fault> {
     // An older build does not list the names that it uses without a declaration.
     let is_listed = !next.collections.is_empty() || !record.keeps(&next.digest());
-    for place in running
+    let used: BTreeSet<_> = next
         .collections
-        .difference(&next.collections)
-        .filter(|_| is_listed)
-    {
+        .iter()
+        .filter_map(|it| collection_name(it))
+        .collect();
+    for place in running.collections.iter().filter(|_| is_listed) {
         let Some(name) = collection_name(place) else {
             continue;
         };
-        // A rename to a name that the code lacks would lose the data just as well.
-        let is_used = |name: &str| {
-            next.collections
-                .iter()
-                .any(|it| collection_name(it).is_some_and(|it| it == name))
-        };
-        let is_migrated = chain.is_some_and(|it| {
-            it.work_of(&name) == Work::Copy
-                && it.old().table(&name).is_some()
-                && it.new_name(&name).is_none_or(is_used)
-        });
-        if !is_migrated
+        // A step that erases it has a finding of its own.
+        let copying =
+            chain.filter(|it| it.work_of(&name) == Work::Copy && it.old().table(&name).is_some());
+        let new_name = copying.map_or(Some(&*name), |it| it.new_name(&name));
+        if new_name.is_some_and(|it| !used.contains(it))
             && record.has_rows(layers, &stored_prefix(&name))?
             && report.findings.iter().all(|it| it.place != *place)
         {
             report.findings.push(Finding {
                 severity: Severity::Breaks,
                 place: place.clone(),
-                change: "is removed or renamed, so its data cannot be read".into(),
+                change: match new_name.filter(|it| *it != name) {
+                    Some(other) => format!("is renamed to {other}, which the new version does not use"),
+                    None => "is removed or renamed, so its data cannot be read".into(),
+                },
                 advice: format!(
                     "keep its name, or rename it in a step: `hostctl migration new NAME --rename {name}=…`. Otherwise it begins \
                      empty, and a counter at 0"

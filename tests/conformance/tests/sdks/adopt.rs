@@ -95,7 +95,7 @@ fn migrates_beside_writes(host: &mut Host, new: &[u8]) {
     assert_eq!(host.call("report", &[]), Ok(Reply::Text(report.into())));
     // The job that was started with the state "abc" still has its timer.
     assert_eq!(host.advance(Duration::from_hours(1)), 1);
-    assert_eq!(host.events()[0].payload, b"3");
+    assert_eq!(*host.events()[0].payload, *b"3");
 }
 
 fn a_step_decides_about_its_own_job(host: &mut Host) {

@@ -336,7 +336,7 @@ impl Shop<'_> {
             .upgrade(version, |_, write| !matches!(write, Write::Order { .. }))
             .await?;
         ensure!(
-            plugin.state_version == 2,
+            plugin.versions[0].version == "2.0.0",
             "a correct migration has failed: {:?}",
             plugin.failed
         );

@@ -330,10 +330,10 @@ fn a_migration_converts_rows_and_builds_all_indexes_while_writes_go_on() {
     assert_eq!(info(&cluster).keys, 3 * 1_500 + 1);
     assert_eq!(order(&cluster, 1_501)["total"], "77");
     assert_eq!(order(&cluster, 2)["status"], "paid");
-    // The rows of the first version are gone, and so is their shape.
+    // The rows of the first version are gone, and so is their shape. Only the steps are missing.
     assert_eq!(
         findings(&cluster, "orders-broken", Severity::Misreads),
-        [""; 0]
+        ["step 20270101000000_initial has run in this cluster, and the project lacks it"]
     );
 }
 

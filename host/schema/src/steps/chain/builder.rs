@@ -607,6 +607,14 @@ impl Builder<'_> {
         let (mut conversions, mut carried) = (Vec::new(), BTreeSet::new());
         for mut flow in std::mem::take(&mut self.flows) {
             let Some(next) = self.schema.table(&flow.name) else {
+                if is_collection(&flow.name) && flow.is_changed && self.direction == Direction::Up {
+                    let change =
+                        "is changed by a step, and the new version does not declare it".into();
+                    let advice =
+                        "declare it, or record that it is gone with `hostctl migration new NAME`";
+                    flow.note(Severity::Misreads, "", change, advice);
+                    chain.findings.extend(flow.findings.pop());
+                }
                 continue;
             };
             carried.extend(flow.origin.clone());

@@ -175,16 +175,22 @@ fn a_rename_must_lead_to_a_name_that_the_code_has() {
 
 #[test]
 fn a_changed_type_without_a_step_is_refused() {
-    let first = fixture("poll-typed");
-    // The same code, but for the name of a field. The steps are in the last section.
+    let first = without(&fixture("poll-typed")).to_vec();
+    let reason = upgrade(&mut poll(), &first).unwrap_err();
+    assert!(
+        reason.contains("job add changes from u32 to i64")
+            && reason.contains("hostctl migration new"),
+        "{reason}"
+    );
+    // The same code, but for the name of a field.
     let mut next = first.clone();
-    for at in 0..without(&first).len() - 6 {
-        if next[at..].starts_with(b"updown") {
-            next[at..at + 6].copy_from_slice(b"upaway");
+    for at in 0..next.len() - 4 {
+        if next[at..].starts_with(b"down") {
+            next[at..at + 4].copy_from_slice(b"away");
         }
     }
-    let mut cluster = poll();
-    upgrade(&mut cluster, &first).unwrap();
+    let mut cluster = Cluster::new(vec![first]);
+    cluster.call("vote 0 1 3").unwrap();
     let reason = upgrade(&mut cluster, &next).unwrap_err();
     assert!(
         reason.contains("changes from (up, down) to (up, away)")
@@ -198,7 +204,8 @@ fn the_type_of_an_undeclared_map_is_not_guessed() {
     let refusal = |value: &str, exact_types: bool| {
         let fields = json!([{"name": "key", "type": "u32"}, {"name": "value", "type": value}]);
         let map = json!([{"table": "map/votes", "action": "create", "key": ["key"], "exact_types": exact_types, "after": fields}]);
-        let rename = json!([{"table": "map/other", "renamed_from": "map/votes"}]);
+        let rename =
+            json!([{"table": "map/other", "renamed_from": "map/votes", "exact_types": true}]);
         upgrade(&mut poll(), &with_steps(&fixture("poll"), &[map, rename])).unwrap_err()
     };
     let reason = refusal("u32", true);
