@@ -30,6 +30,8 @@ struct Syntax {
     lists: &'static [[&'static str; 2]],
     /// The beginnings of methods and statements to remove.
     statements: &'static str,
+    /// The characters with which the last line of one can end.
+    endings: &'static [char],
 }
 
 const RUST: Syntax = Syntax {
@@ -42,12 +44,14 @@ const RUST: Syntax = Syntax {
         ],
     ],
     statements: r"(?m)^(?:[ \t]*(?:/|#\[).*\n)*?[ \t]*(?:#\[(?:hostd_sdk::)?migrate(?:_key)?[\](]|use hostd_sdk::(?:state::(?:Change|SameKey)|migrate|migrate_key);)",
+    endings: &[';', '}'],
 };
 
 const GO: Syntax = Syntax {
     skipped: r#"//.*|/\*(?s:.*?)\*/|`[^`]*`|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'"#,
     lists: &[[r"\bhostd\.Plugin\{", r"^Migrates\s*:"]],
     statements: r"(?m)^(?:[ \t]*/.*\n)*[ \t]*(?:(?:var )?\w+ :?= )?hostd\.Migrate(?:Table|Job|Counter|Keys)?[(\[]",
+    endings: &[';', ')'],
 };
 
 const TYPESCRIPT: Syntax = Syntax {
@@ -63,6 +67,7 @@ const TYPESCRIPT: Syntax = Syntax {
         ],
     ],
     statements: r"(?m)^(?:[ \t]*/.*\n)*(?:export )?const \w+[^=\n]*=[\s/]*\[?[\s/]*convert(?:Table|Job)\(",
+    endings: &[';', ')', ']'],
 };
 
 /// The files of a project that have conversions. There are none unless the plugin lists schema
@@ -126,11 +131,10 @@ impl Syntax {
     fn conversions_in(&self, code: &str) -> Vec<Range<usize>> {
         let mut ranges: Vec<_> = self.lists.iter().flat_map(|it| items(code, *it)).collect();
         for found in regex(self.statements).find_iter(code) {
-            // A line that continues a statement ends with a dot, a bracket of an attribute, or a comment.
             let ends = |before: &str| {
                 before
                     .trim_end_matches(['/', ' ', '\r'])
-                    .ends_with([';', '}', ')'])
+                    .ends_with(self.endings)
             };
             let mut breaks = outside_brackets(code, found.start());
             let end = breaks.find(|it| it.0 >= found.end() && it.1 == '\n' && ends(&code[..it.0]));

@@ -19,6 +19,10 @@ pub struct Schema {
     pub summary: String,
     /// The version of its stored data. A migration changes it.
     pub state_version: u32,
+    /// For each table of a plugin with steps, the [`Self::state_version`] after the last step that has
+    /// changed its rows. hostd sets it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub table_versions: BTreeMap<String, u32>,
     /// Whether the plugin exports a schema. Otherwise this one is derived from `describe`, and has only commands.
     pub declared: bool,
     /// Its commands.

@@ -193,7 +193,7 @@ impl Test<'_> {
                 return self.take(Step::Upgrade(version));
             }
             Verdict::Impossible => {
-                let is_right = advises("snapshot") || advises("its code needs");
+                let is_right = told.stdout.contains("step 202701") || advises("snapshot");
                 ensure!(is_right && !advises("repeat the command"), "{told:?}");
                 return Ok(());
             }

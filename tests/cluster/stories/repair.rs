@@ -239,14 +239,31 @@ fn an_undo_puts_back_secrets_and_leaves_rows_that_were_changed_or_migrated() {
         }
 
         let delete = run(cluster, 0, "table delete orders orders 3")?["revision"].take();
-        let note = run(cluster, 0, "table put orders notes 77 text=wrong")?["revision"].take();
         upgrade(cluster, "orders-migrated")?;
-        assert_eq!(undo(cluster, 0, &note)?["left"], json!([]));
         assert_eq!(
             undo(cluster, 4, &delete)?["left"][0]["reason"],
             "its table was migrated since"
         );
         hostctl.call(&["check-indexes"]).map(drop)
+    });
+}
+
+#[test]
+fn an_undo_after_a_step_puts_back_the_rows_of_other_tables() {
+    story_with(&["sales"], 1, |cluster| {
+        let put = |row: &str| -> Result<Value> {
+            Ok(run(cluster, 0, &format!("table put sales {row}"))?["revision"].take())
+        };
+        put("customers 1 name=ada tier=silver")?;
+        put("orders 1 customer=1 total=5.00")?;
+        let (order, line) = (put("orders 1 total=6.00")?, put("lines 1 1 quantity=3")?);
+        upgrade(cluster, "sales-next")?;
+        assert_eq!(undo(cluster, 0, &line)?["left"], json!([]));
+        assert_eq!(
+            undo(cluster, 4, &order)?["left"][0]["reason"],
+            "its table was migrated since"
+        );
+        Ok(())
     });
 }
 

@@ -155,7 +155,7 @@ fn a_job_continues_during_and_after_a_migration_of_its_state() {
     assert_eq!(host.migrate_some(), Ok(true));
     host.advance(STEP);
     while host.migrate_some().unwrap() {}
-    assert_eq!(status(&mut host, "a"), "Running(2) 7");
+    assert_eq!(status(&mut host, "a"), "Running(1) 9");
     let again = host.call("start", &["a", "9"]).unwrap_err();
     assert!(again.message.contains("is running"), "{again}");
     host.advance(SECOND);

@@ -4,7 +4,7 @@
 //!
 //! It must not know: how a version is activated, and what happens to one that is refused.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
@@ -175,6 +175,7 @@ pub(crate) fn kept_schema(schema: &Schema, cluster_version: u32) -> Schema {
         return Schema {
             commands: Vec::new(),
             not_passwords: Vec::new(),
+            table_versions: BTreeMap::new(),
             ..schema.clone()
         };
     }

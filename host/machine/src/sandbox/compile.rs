@@ -99,8 +99,12 @@ fn steps(component: &[u8], exported: &str, schema: &mut Schema) -> Result<Steps,
     let section = custom_section(component, STEPS_SECTION);
     let section = section.ok_or("its steps were stripped from the file; build it again")?;
     let steps = Steps::new(section, exported, schema)?;
-    let count = steps.names().count() as u32;
-    schema.state_version = schema.state_version.wrapping_add(count);
+    let after = |count: usize| schema.state_version.wrapping_add(count as u32);
+    let names = schema.tables.iter().map(|it| &it.name);
+    schema.table_versions = names
+        .map(|it| (it.clone(), after(steps.count_until_last_change(it))))
+        .collect();
+    schema.state_version = after(steps.names().count());
     Ok(steps)
 }
 

@@ -118,6 +118,22 @@ impl Steps {
         })
     }
 
+    /// The number of steps up to the last one that changes the rows of a table. It is 0 if none does.
+    pub fn count_until_last_change(&self, table: &str) -> usize {
+        let changes = |step: &Step| {
+            let mut own = step.tables.iter().filter(|it| it.table == table);
+            let is_change = |it: &TableChange| {
+                it.has_code()
+                    || it.renamed_from.is_some()
+                    || it.action == TableAction::Erase
+                    || !it.before.is_empty()
+            };
+            !step.replaces.is_empty() || own.any(is_change)
+        };
+        let later = self.all.iter().rev().take_while(|it| !changes(it)).count();
+        self.names().count() - later
+    }
+
     /// The names of those that a cluster has run with other files.
     pub fn edited<'a>(&'a self, ran: &'a [RanStep]) -> impl Iterator<Item = &'a str> {
         self.names().zip(ran).filter_map(|((name, checksum), ran)| {

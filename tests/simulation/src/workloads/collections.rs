@@ -24,7 +24,7 @@ pub(super) const OPERATOR: u64 = CLIENTS + 124;
 const PLUGIN: &str = "poll";
 
 /// With little fuel for each turn, a migration of so many pages takes several entries of the log.
-const PAGES: u64 = 60;
+const PAGES: u64 = 500;
 
 /// Compiles both versions.
 pub(crate) fn prepare(fixtures: &mut Fixtures, plugins: &Path) -> Result<()> {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use hostd_client::{CallError, CallOptions, PluginChange};
+use hostd_client::{CallError, CallOptions, PluginChange, Reply};
 use tokio::time::sleep;
 
 use super::{Boxed, User, Workload, lock};
@@ -156,6 +156,14 @@ impl Invariants {
             user.counters.add("migrations stopped by invariants", 1);
         } else if plugin.state_version == 2 {
             user.counters.add("migrations with invariants that hold", 1);
+            // Only the last account may have been opened after the switch.
+            for id in (last + 1..rows).map(|it| [it.to_string()]) {
+                let balance = insist(|| client.call("audited.balance", &id)).await?;
+                ensure!(
+                    balance != Reply::Integer(7),
+                    "the migration has missed the account {id:?}"
+                );
+            }
         } else {
             bail!("a correct migration has failed: {:?}", plugin.failed);
         }

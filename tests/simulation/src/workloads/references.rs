@@ -336,7 +336,7 @@ impl Shop<'_> {
             .upgrade(version, |_, write| !matches!(write, Write::Order { .. }))
             .await?;
         ensure!(
-            plugin.versions[0].version == "2.0.0",
+            plugin.description.is_some_and(|it| it.version == "2.0.0"),
             "a correct migration has failed: {:?}",
             plugin.failed
         );

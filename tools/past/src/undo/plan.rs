@@ -168,7 +168,9 @@ fn is_converted(then: &Schema, now: &Schema, table: &str) -> bool {
             (it.job.is_some() || !tables.is_empty()) && tables.iter().all(|it| *it != table)
         });
     let [old_key, key] = [then, now].map(|schema| schema.table(table).map(|it| &it.key));
-    old_key != key || (then.state_version != now.state_version && !is_spared)
+    let [old_version, version] =
+        [then, now].map(|it| it.table_versions.get(table).unwrap_or(&it.state_version));
+    old_key != key || (old_version != version && !is_spared)
 }
 
 async fn compare(source: &Source, table: &SourceTable, rows: &mut [Row]) -> Result<(), DataError> {
