@@ -44,7 +44,7 @@ pub(super) fn run(global: &Global, Adopt { dir }: &Adopt) -> Result<(), Exit> {
     let mut written = new::Written::default();
     if steps.iter().all(|it| it.short_name() != name) {
         written = new::write(global, &New::named(name, dir)).inspect_err(|_| {
-            output::note("Remove what only the conversions have used, and run `hostctl migration adopt` again.");
+            output::note("Remove any import that only the conversions have used, and run `hostctl migration adopt` again.");
         })?;
     }
     written.lines.push(
@@ -52,9 +52,5 @@ pub(super) fn run(global: &Global, Adopt { dir }: &Adopt) -> Result<(), Exit> {
     );
     let files: Vec<_> = edited.iter().map(|it| &it.file).collect();
     let document = json!({"edited": files, "steps": written.documents});
-    Ok(output::result(
-        global.output,
-        &document,
-        &written.lines.join("\n"),
-    )?)
+    written.print(global.output, &document)
 }

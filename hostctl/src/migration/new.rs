@@ -11,7 +11,7 @@ use hostd_schema::steps::generate::{self, Draft, Question, Refusal, Request};
 use hostd_schema::steps::{self, Step, TableAction, TableChange};
 use serde_json::{Value, json};
 
-use crate::args::Global;
+use crate::args::{Format, Global};
 use crate::exit::Exit;
 use crate::plugin::{package, schema};
 use crate::{files, output};
@@ -100,15 +100,23 @@ fn split(text: &str, separator: char) -> Result<(String, String), String> {
 pub(super) struct Written {
     pub(super) documents: Vec<Value>,
     pub(super) lines: Vec<String>,
+    /// What the author of `hostctl migration new` may have to know.
+    hint: Option<String>,
+}
+
+impl Written {
+    pub(super) fn print(&self, format: Format, document: &Value) -> Result<(), Exit> {
+        Ok(match format {
+            Format::Text => output::lines(&self.lines.join("\n")),
+            Format::Json => output::json(document),
+        }?)
+    }
 }
 
 pub(super) fn run(global: &Global, arguments: &New) -> Result<(), Exit> {
-    let Written { documents, lines } = write(global, arguments)?;
-    Ok(output::result(
-        global.output,
-        &json!({"steps": documents}),
-        &lines.join("\n"),
-    )?)
+    let mut written = write(global, arguments)?;
+    written.lines.extend(written.hint.take());
+    written.print(global.output, &json!({"steps": written.documents}))
 }
 
 pub(super) fn write(global: &Global, arguments: &New) -> Result<Written, Exit> {
@@ -151,14 +159,18 @@ pub(super) fn write(global: &Global, arguments: &New) -> Result<Written, Exit> {
         );
         lines.extend(describe(draft, files));
     }
-    if drafts.last().is_none_or(|it| it.0 != name) {
-        lines.push(format!(
+    let hint = if drafts.last().is_none_or(|it| it.0 != name) {
+        Some(format!(
             "the steps have recorded the plugin's tables as they are, so there is no step {name}"
-        ));
-    } else if steps.is_empty() {
-        lines.push("If the tables have changed since the last deploy, delete this file and add --from PLUGIN.".into());
-    }
-    Ok(Written { documents, lines })
+        ))
+    } else {
+        (steps.is_empty()).then(|| "If the tables have changed since the last deploy, delete this file and add --from PLUGIN.".into())
+    };
+    Ok(Written {
+        documents,
+        lines,
+        hint,
+    })
 }
 
 impl New {

@@ -34,7 +34,11 @@ pub(crate) async fn list(
                     .map(|it| hex(&it));
                 let after = version_after(&history, plugin, change.number);
                 let [before, after] = [before, after].map(|it| label(plugin, it.as_deref()));
-                format!("{item}: {before} -> {after}")
+                if before == after {
+                    format!("{item}: {before}, because no other version has taken over")
+                } else {
+                    format!("{item}: {before} -> {after}")
+                }
             }
             _ => item.to_string(),
         });

@@ -344,10 +344,14 @@ fn lost_collections(
                     Some(other) => format!("is renamed to {other}, which the new version does not use"),
                     None => "is removed or renamed, so its data cannot be read".into(),
                 },
-                advice: format!(
-                    "keep its name, or rename it in a step: `hostctl migration new NAME --rename {name}=…`. Otherwise it begins \
-                     empty, and a counter at 0"
-                ),
+                advice: if chain.is_some_and(Chain::is_guarded) {
+                    "its data stay for a later version that uses it".into()
+                } else {
+                    format!(
+                        "keep its name, or rename it in a step: `hostctl migration new NAME --rename {name}=…`. Otherwise it \
+                         begins empty, and a counter at 0"
+                    )
+                },
                 callers: Vec::new(),
             });
         }

@@ -146,8 +146,8 @@ impl<'a> Upgrade<'a> {
                 .compare();
             }
             if self.has_undeclared_rows {
-                let place = "maps, cells, lists and plain keys".to_owned();
-                let change = "are named at run time, so hostd cannot check which types they hold";
+                let place = "plain keys and undeclared collections".to_owned();
+                let change = "have no types in the schema, so hostd cannot check what they hold";
                 let advice = "if their types have changed, the version needs a step of a migration";
                 report.add(Severity::Unchecked, place, change, advice);
             }

@@ -90,10 +90,15 @@ impl Obstacles {
             }
         });
         let losses: Vec<_> = losses.collect();
+        let save = if self.losses.keys().any(|it| it.contains('/')) {
+            "snapshot save"
+        } else {
+            "table export"
+        };
         (!losses.is_empty()).then(|| {
             format!(
                 "the rollback would lose what the old version cannot keep: {}. Change these rows, or save them with `hostctl \
-                 table export` and roll back with --allow-data-loss",
+                 {save}` and roll back with --allow-data-loss",
                 losses.join("; ")
             )
         })

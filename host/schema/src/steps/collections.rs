@@ -401,6 +401,11 @@ pub(super) fn validate(change: &TableChange) -> Result<(), &'static str> {
         Some(Kind::Job) if is_renamed || change.action == TableAction::Erase => {
             "jobs keep their name and cannot be erased, because their timers refer to them"
         }
+        Some(Kind::Job | Kind::List)
+            if change.deletes_rows || change.drops.iter().any(|it| it == "key") =>
+        {
+            "a step cannot delete jobs or the items of a list, or change their keys"
+        }
         _ if !change.seed.is_empty() || !change.lookups.is_empty() => {
             "only tables can have seed rows and look-ups"
         }

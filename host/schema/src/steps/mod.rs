@@ -81,7 +81,8 @@ impl Steps {
             return Err("the steps are larger than 4 MiB; run `hostctl migration squash`".into());
         }
         let malformed = |error| format!("the steps of its migrations are malformed: {error}");
-        let all: Vec<Step> = serde_json::from_slice(section).map_err(malformed)?;
+        let all: Vec<Step> = serde_json::from_slice(section)
+            .map_err(|error| malformed_step(section).unwrap_or_else(|| malformed(error)))?;
         if all.len() > STEPS_MAX {
             return Err(format!(
                 "it has more than {STEPS_MAX} steps; run `hostctl migration squash`"
@@ -371,6 +372,19 @@ impl Steps {
         }
         seed_rows(recorded, change).map(drop)
     }
+}
+
+/// What is wrong with the first step that is JSON, and no step. A position in the section would not
+/// help its author.
+fn malformed_step(section: &[u8]) -> Option<String> {
+    let all: Vec<serde_json::Value> = serde_json::from_slice(section).ok()?;
+    all.iter().find_map(|step| {
+        let error = Step::deserialize(step).err()?;
+        Some(format!(
+            "migrations/{}.json is malformed: {error}",
+            step["name"].as_str()?
+        ))
+    })
 }
 
 /// A field of a function's types that its tables have neither before nor after the step. The function would find it absent.

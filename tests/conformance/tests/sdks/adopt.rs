@@ -59,7 +59,7 @@ fn conversions_give_way_to_steps_in_all_languages() -> Result<()> {
         );
         shell(
             &directory,
-            "hostctl migration adopt && hostctl migration adopt",
+            "hostctl migration adopt | grep -x '  job/own is new' && hostctl migration adopt",
         )?;
         let original = directory.join(source).with_added_extension("orig");
         assert_eq!(fs::read(original)?, fs::read(fixture(file))?);

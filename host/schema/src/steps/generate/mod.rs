@@ -128,6 +128,13 @@ pub fn draft(steps: &[Step], current: &Schema, request: &Request) -> Result<Draf
         questions: Vec::new(),
         effects: Vec::new(),
     };
+    let mut renamed = request
+        .renames
+        .keys()
+        .filter(|it| it.contains('/') && !it.contains('.'));
+    if let Some(name) = renamed.find(|it| schema.table(it).is_none()) {
+        return Err(format!("--rename {name}: no step has recorded such a collection").into());
+    }
     let mut changes = drafter.removals(steps);
     if drafter.questions.is_empty() {
         for table in &tables {

@@ -74,7 +74,7 @@ impl Plugins<'_> {
         if let Some(place) = forward.and_then(Chain::first_drop) {
             return Ok(Some(format!(
                 "the rollback would run steps again that delete values of {place}, also those written since. Save them with \
-                 `hostctl table export` and roll back with --allow-data-loss"
+                 `hostctl snapshot save` and roll back with --allow-data-loss"
             )));
         }
         let last = writers::last_schema(self.cx.layers, self.catalogue, record)?;

@@ -308,7 +308,10 @@ impl<'a, 'm> Converter<'a, 'm> {
         let loses = self
             .transition
             .count(&mut self.ledger, &before, &after, sign, dates);
-        if accounting.takes_samples && sign > 0 && !before.is_empty() {
+        // Only the guard knows which rows of such a table the next deploy would make again.
+        let is_remade = |it: &Pair| chain.is_some_and(|chain| chain.remade_table(&it.0).is_some());
+        if accounting.takes_samples && sign > 0 && pairs[0].first().is_some_and(|it| !is_remade(it))
+        {
             self.transition
                 .sample(&mut self.ledger.report, [&before, &after], loses, dates);
         }
