@@ -2684,20 +2684,16 @@ pub trait Guest {
     /// The host keeps it as a failed timer, which an admin can run again.
     #[allow(async_fn_in_trait)]
     fn wake(id: _rt::Vec<u8>) -> ::core::result::Result<(), Rejection>;
-    /// Converts a copy of an older version's state to this version's layout. `from-version` is the older state
-    /// version. Called in steps, each atomic: `cursor` is empty in the first step, and then the value that the step
-    /// before returned. Returns none when it is done. Commands that write wait until then, and queries use the older
-    /// version. A rejection or a trap ends the migration: the copy is dropped, and the older version stays. Timers do
-    /// not change: setting or cancelling one traps. A migration that has succeeded cannot be undone.
+    /// Returns a rejection. The host calls it only for a component from before hostd 0.8 that lists
+    /// `migrates-state-versions`.
     #[allow(async_fn_in_trait)]
     fn migrate(
         from_version: u32,
         cursor: _rt::Vec<u8>,
     ) -> ::core::result::Result<::core::option::Option<_rt::Vec<u8>>, Rejection>;
-    /// Converts one key and value of an older layout to this version's layout. It must depend on nothing else, and
-    /// must not give two keys the same name. The host calls it for every key, and again for each key that the older
-    /// version writes meanwhile. Then this version takes over. A rejection or a trap ends the migration, as in
-    /// `migrate`.
+    /// Runs a function of a step of a migration: see "Steps of migrations" in docs/reference/schema.md. Its result must
+    /// depend only on its parameters, the time and random numbers. A rejection or a trap ends the migration, and the older
+    /// version stays. A plugin without steps returns a rejection.
     #[allow(async_fn_in_trait)]
     fn migrate_key(
         from_version: u32,
@@ -3355,10 +3351,9 @@ pub mod hostd {
                 pub state_version: u32,
                 /// Other layouts that this code can read, so that no migration is needed from them.
                 pub reads_state_versions: _rt::Vec<u32>,
-                /// Layouts from which this code can migrate to its own. The host does that when a version
-                /// is activated that cannot read the present layout.
+                /// Empty. Components from before hostd 0.8 list the layouts that they convert.
                 pub migrates_state_versions: _rt::Vec<u32>,
-                /// Whether it migrates with `migrate-key`, while writes go on, or with `migrate`, while writes wait.
+                /// False. It says which export such a component converts with.
                 pub migrates_by_key: bool,
                 pub commands: _rt::Vec<Command>,
             }
@@ -4573,7 +4568,7 @@ pub mod hostd {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The key of a row in `state`, which `migrate-key` returns with the row.
+            /// The key of a row in `state`. Only the conversions of components from before hostd 0.8 need it.
             #[allow(async_fn_in_trait)]
             pub fn state_key(table: u32, row: &[u8]) -> _rt::Vec<u8> {
                 unsafe {

@@ -103,7 +103,7 @@ kept against differences, and a difference table plugin key kind here there.")]
     /// Manage the cluster's plugins, and write new ones
     #[command(subcommand)]
     Plugin(plugin::Command),
-    /// Write the steps that change a plugin's tables
+    /// Write the steps that change a plugin's data
     #[command(subcommand)]
     Migration(migration::Command),
     /// Give the cluster the plugins, rules and endpoints that app.toml declares

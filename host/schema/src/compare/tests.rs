@@ -337,7 +337,7 @@ fn what_cannot_be_checked_is_said_and_not_refused() {
         has_undeclared_rows: true,
         ..upgrade(&typed, &typed, &[])
     };
-    assert!(lines(&with_maps)[0].starts_with("Unchecked: maps, cells"));
+    assert!(lines(&with_maps)[0].starts_with("Unchecked: plain keys"));
 }
 
 #[test]

@@ -131,7 +131,7 @@ impl Collections {
             match all.into_iter().find(|it| it.name == PLUGIN) {
                 Some(plugin) if plugin.digest == Some(hex(&digest)) => break,
                 Some(plugin) if plugin.migration.is_some() => {
-                    user.counters.add("writes beside collections", 1)
+                    user.counters.add("writes beside collections", 1);
                 }
                 other => bail!(
                     "the version has not taken over: {:?}",
