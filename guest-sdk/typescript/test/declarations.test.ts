@@ -3,7 +3,7 @@ import { NOW, words } from "./native";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { type Fields, type Query, type ReadTable, duration, plugin, query, read, t, table, write } from "../src";
+import { type Fields, type Query, type ReadTable, duration, query, read, t, table, write } from "../src";
 import { Arguments } from "../src/arguments";
 import { listQueries } from "../src/query";
 import { describe } from "../src/runtime/describe";
