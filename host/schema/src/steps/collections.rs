@@ -83,11 +83,10 @@ pub fn stored_prefix(name: &str) -> Vec<u8> {
     }
 }
 
-/// The rest of a stored key, if it belongs to the table or collection with this name.
-pub(super) fn key_in<'k>(name: &str, key: &'k [u8]) -> Option<&'k [u8]> {
-    let is_reserved = name == PLAIN_KEYS && key.first().is_some_and(|it| *it < PLAIN_KEYS_FROM);
-    key.strip_prefix(&*stored_prefix(name))
-        .filter(|_| !is_reserved)
+/// The rest of a stored key, if it belongs to the table or collection with this [`stored_prefix`].
+pub(super) fn key_in<'k>(prefix: &[u8], key: &'k [u8]) -> Option<&'k [u8]> {
+    let is_reserved = prefix.is_empty() && key.first().is_some_and(|it| *it < PLAIN_KEYS_FROM);
+    key.strip_prefix(prefix).filter(|_| !is_reserved)
 }
 
 /// A collection, with its packed types.
@@ -95,9 +94,13 @@ pub(super) fn key_in<'k>(name: &str, key: &'k [u8]) -> Option<&'k [u8]> {
 pub(super) struct Collection {
     pub(super) name: String,
     pub(super) kind: Kind,
+    prefix: Vec<u8>,
     /// `Unit` if its rows have no such field.
     key: Type,
     value: Type,
+    /// Whether no row can hold its key, or its value, except as bytes.
+    has_raw_key: bool,
+    has_raw_value: bool,
 }
 
 /// The collections of one version.
@@ -113,8 +116,11 @@ impl Collection {
         Some(Self {
             name: name.to_owned(),
             kind: Kind::of(name)?,
+            prefix: stored_prefix(name),
             key,
             value,
+            has_raw_key: false,
+            has_raw_value: false,
         })
     }
 
@@ -150,7 +156,30 @@ impl Collection {
 
     /// Whether a stored key is the one at which a list keeps its ends.
     pub(super) fn is_list_ends(&self, key: &[u8]) -> bool {
-        self.kind == Kind::List && key_in(&self.name, key) == Some(&[])
+        self.kind == Kind::List && key_in(&self.prefix, key) == Some(&[])
+    }
+
+    /// The name and the packed type of the field for its key, and of that for its value.
+    fn fields(&self) -> [(&'static str, &Type); 2] {
+        let key = if self.has_raw_key {
+            (RAW_KEY, &Type::Bytes)
+        } else {
+            ("key", &self.key)
+        };
+        let value = if self.has_raw_value {
+            &Type::Bytes
+        } else {
+            &self.value
+        };
+        [key, (self.kind.value_field(), value)]
+    }
+
+    fn token_bytes(&self) -> usize {
+        if self.kind == Kind::Job {
+            TOKEN_BYTES
+        } else {
+            0
+        }
     }
 
     /// Its key and value as one packed type.
@@ -183,8 +212,10 @@ impl Collections {
         });
         let mut own = Self::default();
         own.schema.types.clone_from(&schema.types);
-        for collection in jobs.chain(stored).chain(tried).chain(recorded) {
+        for mut collection in jobs.chain(stored).chain(tried).chain(recorded) {
             if own.get(&collection.name).is_none() {
+                collection.has_raw_key = !own.schema.can_unpack(&collection.key);
+                collection.has_raw_value = !own.schema.can_unpack(&collection.value);
                 own.all.push(collection);
             }
         }
@@ -206,7 +237,7 @@ impl Collections {
         let declared = self
             .get(name)
             .filter(|it| matches!(it.kind, Kind::Cell | Kind::Map | Kind::List));
-        declared.is_some_and(|it| self.fields(it).into_iter().all(is_exact))
+        declared.is_some_and(|it| it.fields().into_iter().all(is_exact))
     }
 
     pub(super) fn schema(&self) -> &Schema {
@@ -219,30 +250,11 @@ impl Collections {
 
     /// The collection that has a stored key.
     pub(super) fn at(&self, key: &[u8]) -> Option<&Collection> {
-        self.all.iter().find(|it| key_in(&it.name, key).is_some())
-    }
-
-    /// The name and the packed type of the field for a collection's key, and of that for its value.
-    /// What no row can hold is bytes.
-    fn fields<'a>(&self, collection: &'a Collection) -> [(&'static str, &'a Type); 2] {
-        let Collection {
-            kind, key, value, ..
-        } = collection;
-        let key = if self.schema.can_unpack(key) {
-            ("key", key)
-        } else {
-            (RAW_KEY, &Type::Bytes)
-        };
-        let value = if self.schema.can_unpack(value) {
-            value
-        } else {
-            &Type::Bytes
-        };
-        [key, (kind.value_field(), value)]
+        self.all.iter().find(|it| key_in(&it.prefix, key).is_some())
     }
 
     fn table(&self, collection: &Collection) -> Table {
-        let [key, mut value] = self.fields(collection).map(|(name, ty)| Field {
+        let [key, mut value] = collection.fields().map(|(name, ty)| Field {
             name: name.to_owned(),
             ty: imported(&unpacked_type(ty), UNPACKED),
             ..Field::default()
@@ -263,10 +275,10 @@ impl Collections {
         collection: &Collection,
         (key, value): Pair<'_>,
     ) -> Result<Vec<u8>, Invalid> {
-        let [(key_name, key_type), (name, ty)] = self.fields(collection);
+        let [(key_name, key_type), (name, ty)] = collection.fields();
         let (schema, mut row) = (&self.schema, Vec::new());
         if *key_type != Type::Unit {
-            let key = key_in(&collection.name, key).ok_or_else(malformed)?;
+            let key = key_in(&collection.prefix, key).ok_or_else(malformed)?;
             let key = schema.unpack(key_type, position(key_name), key);
             schema.push_field(
                 key_name,
@@ -296,14 +308,14 @@ impl Collections {
             let value = self.schema.field_value(name, ty, row)?;
             (self.schema.pack(ty, position, &value)).map_err(|it| it.within(name))
         };
-        let [key, value] = self.fields(collection);
+        let [key, value] = collection.fields();
         let rest = match collection.kind {
             Kind::List => source.0.last_chunk::<8>().ok_or_else(malformed)?.to_vec(),
             _ if *key.1 == Type::Unit => Vec::new(),
             _ => pack(key, position(key.0))?,
         };
-        let key = [stored_prefix(&collection.name), rest].concat();
-        if key_in(&collection.name, &key).is_none() {
+        let key = [&collection.prefix[..], &rest].concat();
+        if key_in(&collection.prefix, &key).is_none() {
             return Err(
                 Invalid::new("begins with a byte below 0x10, which belongs to the SDK")
                     .within(RAW_KEY),
@@ -322,7 +334,7 @@ impl Collections {
         let collection = self.at(pair.0).filter(|it| !it.is_list_ends(pair.0))?;
         let key = [
             &table_prefix(&collection.name),
-            key_in(&collection.name, pair.0)?,
+            key_in(&collection.prefix, pair.0)?,
         ]
         .concat();
         Some((key, self.unpack(collection, pair).ok()?))
@@ -331,7 +343,7 @@ impl Collections {
     /// The name of a stored key for a message, such as `map/votes/7`.
     pub(super) fn key_name(&self, key: &[u8]) -> Option<String> {
         let collection = self.at(key)?;
-        let (rest, (name, ty)) = (key_in(&collection.name, key)?, self.fields(collection)[0]);
+        let (rest, (name, ty)) = (key_in(&collection.prefix, key)?, collection.fields()[0]);
         let text = match self.schema.unpack(ty, Position::Key, rest) {
             _ if *ty == Type::Unit => return Some(collection.name.clone()),
             Ok(value) if name != RAW_KEY => {
@@ -343,16 +355,6 @@ impl Collections {
             _ => rest.escape_ascii().to_string(),
         };
         Some(format!("{}/{text}", collection.name))
-    }
-}
-
-impl Collection {
-    fn token_bytes(&self) -> usize {
-        if self.kind == Kind::Job {
-            TOKEN_BYTES
-        } else {
-            0
-        }
     }
 }
 

@@ -83,6 +83,7 @@ impl Chain {
                 self.work.insert(name.clone(), work);
             }
         }
+        self.list_prefixes();
         self.guard = Some(Box::new(Guard { forward, remade }));
         self
     }

@@ -598,6 +598,7 @@ impl Builder<'_> {
             revives_changed: false,
             covers_collections: false,
             undeclared: BTreeSet::new(),
+            prefixes: Vec::new(),
             old: old.clone(),
             old_collections: Collections::default(),
             new_collections: Collections::default(),
@@ -691,6 +692,7 @@ impl Builder<'_> {
             ..self.schema
         };
         [chain.old_collections, chain.new_collections] = self.collections;
+        chain.list_prefixes();
         chain
     }
 

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::builder::check_renames;
 use super::Direction;
-use super::collections::{Collections, PLAIN_KEYS, is_collection, key_in};
+use super::collections::{Collections, PLAIN_KEYS, is_collection, key_in, stored_prefix};
 use super::conform::OldNames;
 use super::guard::Guard;
 use super::run::OwnedPair;
@@ -57,6 +57,8 @@ pub struct Chain {
     pub covers_collections: bool,
     /// The collections that steps use, and whose types in the running version are unknown. They must be empty.
     pub(super) undeclared: BTreeSet<String>,
+    /// The stored prefix of each name in `work`. Each key of a migration is looked up in it.
+    pub(super) prefixes: Vec<(Vec<u8>, String)>,
     pub(super) old: Schema,
     pub(super) old_collections: Collections,
     pub(super) new_collections: Collections,
@@ -158,8 +160,14 @@ impl Chain {
 
     /// The name of the table or collection that has a stored key, if the chain has work for it.
     pub fn subject_of(&self, key: &[u8]) -> Option<&str> {
-        let mut names = self.work.keys().map(String::as_str);
-        names.find(|name| key_in(name, key).is_some())
+        let found = self.prefixes.iter().find(|it| key_in(&it.0, key).is_some());
+        found.map(|it| &*it.1)
+    }
+
+    /// Must follow the last change of `work`.
+    pub(super) fn list_prefixes(&mut self) {
+        let names = self.work.keys();
+        self.prefixes = names.map(|it| (stored_prefix(it), it.clone())).collect();
     }
 
     /// The same for collections alone.
