@@ -93,6 +93,9 @@ impl hostd_gateway::Service for Service {
 
     async fn watch(&self, caller: &Caller, watch: Watch) -> Result<Watching, CallError> {
         self.until_open().await?;
+        if let Some(plugin) = watch.scope().0 {
+            self.refuse_while_installing(plugin)?;
+        }
         let watching = Watching::begin(&self.replica, caller, watch).await;
         if let Err(error) = &watching
             && audit::is_refusal(error)

@@ -292,6 +292,20 @@ impl Service {
         self.refuse_while_closed()
     }
 
+    /// A node that starts may be about to install a plugin that it lacks. Its client must try
+    /// again then, and not end because there is no such plugin.
+    fn refuse_while_installing(&self, plugin: &str) -> Result<(), CallError> {
+        let is_unknown = || {
+            let (view, plugin) = (self.replica.views().latest(), plugin.to_ascii_lowercase());
+            view.watches().database_count(&plugin).is_none()
+        };
+        if self.plugin_files.get().is_none() && is_unknown() {
+            let message = "this node is still installing its plugins: try again";
+            return Err(failure(FailureCode::NoLeader, message));
+        }
+        Ok(())
+    }
+
     /// Refuses reads and writes while this node is not a member, so that it has old data or none, while it has a cluster version
     /// that it does not serve, and while access rules are missing that the cluster must have.
     #[hostd_planted::site("serve-old-version", "serve-removed")]
