@@ -138,7 +138,13 @@ impl Syntax {
             };
             let mut breaks = outside_brackets(code, found.start());
             let end = breaks.find(|it| it.0 >= found.end() && it.1 == '\n' && ends(&code[..it.0]));
-            ranges.push(found.start()..end.map_or(code.len(), |it| it.0 + 1));
+            // The last statement of a block can share its line with the closing bracket.
+            let end_of_block = || {
+                let mut rest = outside_brackets(code, found.start());
+                let bracket = rest.find(|it| ")]}".contains(it.1));
+                bracket.map_or(code.len(), |it| it.0)
+            };
+            ranges.push(found.start()..end.map_or_else(end_of_block, |it| it.0 + 1));
         }
         ranges
     }
@@ -254,6 +260,13 @@ impl Shop {
                       hostd.MigrateTable(\"t\", t, func(old Old) (*New, error) {\n\t\treturn nil, nil\n\t}).\n\t\tDrops(`)`)\n\t\
                       hostd.MigrateUp(\"s\", \"t\", up)\n}\n";
         let after = "func init() {\n\thostd.Register(hostd.Plugin{\n\t\tName: \"a\",\n\t})\n\thostd.MigrateUp(\"s\", \"t\", up)\n}";
+        check(Language::Go, before, after);
+    }
+
+    #[test]
+    fn the_code_after_a_block_stays() {
+        let before = "var p = hostd.Plugin{Migrates: v}\nfunc init() {\n\thostd.MigrateKeys(f) }\nfunc main() {}\n";
+        let after = "var p = hostd.Plugin{}\nfunc init() {\n}\nfunc main() {}";
         check(Language::Go, before, after);
     }
 

@@ -23,7 +23,8 @@ pub(super) const OPERATOR: u64 = CLIENTS + 124;
 
 const PLUGIN: &str = "poll";
 
-/// With little fuel for each turn, a migration of so many pages takes several entries of the log.
+/// The number of keys in the map. It is large enough that their migration needs several log
+/// entries, so that writes and faults happen while it runs.
 const PAGES: u64 = 500;
 
 /// Compiles both versions.
