@@ -99,7 +99,7 @@ type vectors struct {
 }
 
 func readVectors(t *testing.T) (v vectors) {
-	text, err := os.ReadFile("../../host/schema/vectors.json")
+	text, err := os.ReadFile("../../host/core/schema/vectors.json")
 	if err == nil {
 		err = json.Unmarshal(text, &v)
 	}

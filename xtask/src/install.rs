@@ -106,7 +106,7 @@ mod tests {
 
     use super::*;
 
-    /// `host/install/build.rs` takes all of them, and the package's notices are those of [`PLUGINS`].
+    /// `host/support/install/build.rs` takes all of them, and the package's notices are those of [`PLUGINS`].
     #[test]
     fn the_standard_plugins_are_all_crates_in_their_directory() {
         let crates = plugins::crates_in("plugins").unwrap();

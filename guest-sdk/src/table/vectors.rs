@@ -96,7 +96,10 @@ fn hex(bytes: &[u8]) -> Json {
 
 /// The vectors of a section that have `wanted` at `pointer`. There must be `count` of them.
 fn vectors(section: &str, pointer: &str, wanted: &Json, count: usize) -> Vec<Json> {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../host/schema/vectors.json");
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../host/core/schema/vectors.json"
+    );
     let file: Json = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     let mut vectors = file[section].as_array().unwrap().clone();
     vectors.retain(|vector| vector.pointer(pointer) == Some(wanted));

@@ -1,6 +1,6 @@
-// Checks the codecs against host/schema/vectors.json. It runs in Node.js, and in the engine.
+// Checks the codecs against host/core/schema/vectors.json. It runs in Node.js, and in the engine.
 
-import vectors from "../../../host/schema/vectors.json";
+import vectors from "../../../host/core/schema/vectors.json";
 import { CalendarDate, Timestamp } from "../src/calendar";
 import { decodeValue, encodeValue } from "../src/codec/value";
 import type { DecimalClass } from "../src/decimal";

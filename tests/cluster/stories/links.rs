@@ -55,7 +55,7 @@ fn leads(page: &Path, link: &str) -> bool {
 }
 
 /// Whether a name in backticks exists, if it is a path of this repository: `tests/fuzz`, a path relative to the page,
-/// or a module with its crate, such as `replica/clock` for `host/replica/src/clock`.
+/// or a module with its crate, such as `replica/clock` for `host/core/replica/src/clock`.
 fn exists(page: &Path, name: &str) -> bool {
     let Some((first, rest)) = name.trim_end_matches('/').split_once('/') else {
         return true;
@@ -66,7 +66,8 @@ fn exists(page: &Path, name: &str) -> bool {
         return true;
     }
     let root = workspace_root();
-    let crates = [root.join("host").join(first), root.join(first)];
+    let crates = ["host", "host/core", "host/features", "host/support", ""]
+        .map(|group| root.join(group).join(first));
     let is_first = |at: &PathBuf| !first.is_empty() && !first.starts_with('.') && at.is_dir();
     let modules = crates.iter().map(|at| at.join("src").join(rest));
     !crates.iter().any(is_first)

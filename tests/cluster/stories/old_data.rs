@@ -72,7 +72,7 @@ fn check_no_build_paths(directory: &Path) -> Result<()> {
 fn recordings_and_released_plugins_have_no_build_paths() -> Result<()> {
     let unpacked = tempfile::tempdir()?;
     for entry in workspace_root()
-        .join("host/machine/tests/machine/recorded")
+        .join("host/features/machine/tests/machine/recorded")
         .read_dir()?
     {
         let entry = entry?;

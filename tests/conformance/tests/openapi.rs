@@ -45,6 +45,6 @@ fn schemathesis_finds_no_contradiction() -> Result<()> {
         .args(OPTIONS.split(' '));
     run(
         schemathesis.current_dir(&place),
-        "correct host/gateway/src/http/openapi, or the route",
+        "correct host/features/gateway/src/http/openapi, or the route",
     )
 }

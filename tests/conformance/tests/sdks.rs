@@ -435,7 +435,7 @@ fn unit_tests_pass(sdk: Sdk) -> Result<()> {
     // A copy, because the linters install packages in the checkout at the same time.
     let place = TempDir::new()?;
     let own = format!("guest-sdk/{}", sdk.name);
-    for part in [&own, "host/schema"] {
+    for part in [&own, "host/core/schema"] {
         copy_sources(&workspace_root().join(part), &place.path().join(part))?;
     }
     let mut shell = Command::new("sh");

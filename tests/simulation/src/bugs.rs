@@ -72,7 +72,9 @@ pub(crate) fn find_all(arguments: &Arguments) -> Result<bool> {
         }
     }
     for (name, seed) in stale {
-        println!("stale hint: in host/planted/bugs.txt, give {name} the line `seed {seed}`");
+        println!(
+            "stale hint: in host/support/planted/bugs.txt, give {name} the line `seed {seed}`"
+        );
     }
     println!("{} of {} bugs found", bugs.len() - missed.len(), bugs.len());
     if !missed.is_empty() {

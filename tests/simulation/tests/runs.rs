@@ -1,6 +1,6 @@
 //! Tests the simulator itself, and the situations in which it once found an error.
 //!
-//! `host/planted/bugs.txt` says how each planted bug is found, and `hostd-sim bugs` tests that. Situations that
+//! `host/support/planted/bugs.txt` says how each planted bug is found, and `hostd-sim bugs` tests that. Situations that
 //! random faults hardly ever reach are built by hand in `src/effects`.
 
 mod support;

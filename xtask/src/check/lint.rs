@@ -22,7 +22,7 @@ const TYPESCRIPT_PACKAGES: [&str; 4] = [
     "bench/node-postgres",
 ];
 
-const DASHBOARD: &str = "host/gateway/src/http/dashboard/main.js";
+const DASHBOARD: &str = "host/features/gateway/src/http/dashboard/main.js";
 const WEBHOOK_SENDER: &str = "tests/cluster/stories/webhooks";
 
 /// Runs all linters, also after one has found something.

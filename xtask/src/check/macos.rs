@@ -14,7 +14,7 @@ use crate::run;
 const TARGET: &str = "aarch64-apple-darwin";
 
 /// The only product code that may depend on the operating system.
-const SYSTEM: &str = "host/files/src/system";
+const SYSTEM: &str = "host/support/files/src/system";
 
 /// Crates of the two programs, beside those in `host`.
 const CRATES: [&str; 8] = [
@@ -79,8 +79,11 @@ fn has_target() -> Result<bool> {
 pub(super) fn check_names() -> Result<()> {
     let root = workspace_root();
     let mut paths = CRATES.map(|name| root.join(name).join("src")).to_vec();
-    for entry in root.join("host").read_dir()? {
-        paths.push(entry?.path().join("src"));
+    paths.push(root.join("host/hostd/src"));
+    for group in ["host/core", "host/features", "host/support"] {
+        for entry in root.join(group).read_dir()? {
+            paths.push(entry?.path().join("src"));
+        }
     }
     let mut found = Vec::new();
     while let Some(path) = paths.pop() {

@@ -34,20 +34,20 @@ const fn check(step: &'static Step, paths: &'static str) -> Check {
     Check { step, paths }
 }
 
-const PLANTED: &str = "host/planted tests/simulation/src/checks";
+const PLANTED: &str = "host/support/planted tests/simulation/src/checks";
 
 /// In the order of their turns. Different kinds alternate, so that one run has steps for both lanes.
 pub(super) const ROTATING: &[Check] = &[
     check(
         &stories::FAILURES,
-        "client/src host/gateway/src/quic host/gateway/src/tcp host/machine/src/sessions host/machine/src/state host/quic \
-         host/replica/src host/store/src tests/cluster/src tests/cluster/stories/support",
+        "client/src host/features/gateway/src/quic host/features/gateway/src/tcp host/features/machine/src/sessions host/features/machine/src/state host/core/quic \
+         host/core/replica/src host/core/store/src tests/cluster/src tests/cluster/stories/support",
     ),
     check(&planted("planted-1"), PLANTED),
     check(
         &steps::SDKS,
         "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros guest-sdk/src guest-sdk/typescript \
-         host/schema/vectors.json tests/conformance/migration tests/conformance/mistakes tests/conformance/model tests/conformance/probes tests/conformance/sweep \
+         host/core/schema/vectors.json tests/conformance/migration tests/conformance/mistakes tests/conformance/model tests/conformance/probes tests/conformance/sweep \
          tests/conformance/steps tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
     ),
     check(
@@ -56,8 +56,8 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::NODE,
-        "host/files host/subprocess host/gateway/src/boxed.rs host/gateway/src/gateway.rs host/gateway/src/lib.rs host/gateway/src/limits.rs \
-         host/gateway/src/seldom.rs host/gateway/src/service.rs host/hostd/src host/version hostctl/src \
+        "host/support/files host/support/subprocess host/features/gateway/src/boxed.rs host/features/gateway/src/gateway.rs host/features/gateway/src/lib.rs host/features/gateway/src/limits.rs \
+         host/features/gateway/src/seldom.rs host/features/gateway/src/service.rs host/hostd/src host/support/version hostctl/src \
          tests/cluster/stories/replies",
     ),
     check(&planted("planted-2"), PLANTED),
@@ -67,41 +67,41 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::FUZZ,
-        "host/protocol/src host/query/src host/schema/src tests/fuzz host/app/src tools/data/src/sql xtask/src/fuzz.rs",
+        "host/core/protocol/src host/core/query/src host/core/schema/src tests/fuzz host/features/app/src tools/data/src/sql xtask/src/fuzz.rs",
     ),
     check(
         &stories::ACCESS,
-        "host/gateway/src/auth* host/gateway/src/context.rs host/gateway/src/device.rs host/gateway/src/expiry.rs host/gateway/src/login* \
-         host/gateway/src/origin.rs host/gateway/src/refused.rs host/jwt host/machine/src/access host/machine/src/logins \
-         host/machine/src/passwords host/pki",
+        "host/features/gateway/src/auth* host/features/gateway/src/context.rs host/features/gateway/src/device.rs host/features/gateway/src/expiry.rs host/features/gateway/src/login* \
+         host/features/gateway/src/origin.rs host/features/gateway/src/refused.rs host/features/jwt host/features/machine/src/access host/features/machine/src/logins \
+         host/features/machine/src/passwords host/support/pki",
     ),
     check(&planted("planted-3"), PLANTED),
     check(&steps::COSTS, "plugins/kv"),
     check(
         &stories::BACKUP,
-        "host/archive host/backup host/machine/src/erasure host/replay host/replica/src/archiver host/replica/src/erasure \
-         host/verify tools/past",
+        "host/features/archive host/features/backup host/features/machine/src/erasure host/features/replay host/core/replica/src/archiver host/core/replica/src/erasure \
+         host/features/verify tools/past",
     ),
     check(&planted("planted-4"), PLANTED),
     check(
         &steps::CLIENTS,
-        "client/go client/python client/typescript host/gateway/src/socket tests/conformance/generated \
+        "client/go client/python client/typescript host/features/gateway/src/socket tests/conformance/generated \
          tests/conformance/python-environment tests/conformance/tests/generated* tests/conformance/tests/sockets* \
          tests/conformance/tests/support* tools/codegen",
     ),
     check(&steps::SIM, "tests/books tests/simulation xtask/src/sim.rs"),
     check(
         &stories::DATA,
-        "host/machine/src/data hostctl/src/data tests/cluster/stories/moving_in* tools/data",
+        "host/features/machine/src/data hostctl/src/data tests/cluster/stories/moving_in* tools/data",
     ),
     check(&planted("planted-5"), PLANTED),
     check(
         &steps::PACKAGE,
-        "Cargo.lock LICENSE-* bench/plugins/loans host/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
+        "Cargo.lock LICENSE-* bench/plugins/loans host/support/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
     ),
     check(
         &steps::CLIENT_ALONE,
-        "Cargo.lock client/Cargo.toml client/src host/pki host/quic",
+        "Cargo.lock client/Cargo.toml client/src host/support/pki host/core/quic",
     ),
     check(
         &steps::PLUGIN_CRATES,
@@ -109,16 +109,16 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::HTTP,
-        "host/gateway/src/admission host/gateway/src/answer.rs host/gateway/src/call host/gateway/src/http host/gateway/src/live* \
-         host/gateway/src/audience.rs host/gateway/src/output.rs host/gateway/src/parse.rs host/gateway/src/proxies host/gateway/src/shown.rs \
-         host/gateway/src/similar.rs host/gateway/src/tcp_client.rs host/gateway/src/trace.rs host/gateway/src/watch* host/machine/src/outbox \
-         host/machine/src/watch host/outbox",
+        "host/features/gateway/src/admission host/features/gateway/src/answer.rs host/features/gateway/src/call host/features/gateway/src/http host/features/gateway/src/live* \
+         host/features/gateway/src/audience.rs host/features/gateway/src/output.rs host/features/gateway/src/parse.rs host/features/gateway/src/proxies host/features/gateway/src/shown.rs \
+         host/features/gateway/src/similar.rs host/features/gateway/src/tcp_client.rs host/features/gateway/src/trace.rs host/features/gateway/src/watch* host/features/machine/src/outbox \
+         host/features/machine/src/watch host/features/outbox",
     ),
     check(&planted("planted-6"), PLANTED),
     check(
         &steps::OPENAPI,
-        "host/gateway/src/http/app* host/gateway/src/http/calls.rs host/gateway/src/http/openapi* host/schema/src/encode.rs \
-         host/schema/src/named.rs host/schema/src/reply.rs host/schema/src/route host/schema/src/scalar.rs \
+        "host/features/gateway/src/http/app* host/features/gateway/src/http/calls.rs host/features/gateway/src/http/openapi* host/core/schema/src/encode.rs \
+         host/core/schema/src/named.rs host/core/schema/src/reply.rs host/core/schema/src/route host/core/schema/src/scalar.rs \
          tests/conformance/openapi tests/conformance/tests/openapi.rs tests/fixtures/exact",
     ),
     check(
@@ -127,13 +127,13 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::SIM_SEEDS,
-        "host/machine/src/lib.rs host/machine/src/machine host/machine/src/sessions \
-         host/machine/src/state host/machine/src/view host/replica/src host/store/src tests/simulation/src",
+        "host/features/machine/src/lib.rs host/features/machine/src/machine host/features/machine/src/sessions \
+         host/features/machine/src/state host/features/machine/src/view host/core/replica/src host/core/store/src tests/simulation/src",
     ),
     check(
         &stories::PLUGINS,
-        "host/gateway/src/call host/gateway/src/sites.rs host/hostd/src/dev host/hostd/src/service/deploy.rs \
-         host/machine/src/deploy host/machine/src/plugins host/machine/src/sandbox host/machine/src/sites host/machine/src/time \
+        "host/features/gateway/src/call host/features/gateway/src/sites.rs host/hostd/src/dev host/hostd/src/service/deploy.rs \
+         host/features/machine/src/deploy host/features/machine/src/plugins host/features/machine/src/sandbox host/features/machine/src/sites host/features/machine/src/time \
          hostctl/src/deploy plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries \
          tests/converting tests/fixtures",
     ),
@@ -144,12 +144,12 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::NEMESIS,
-        "host/replica/src tests/cluster/nemesis tests/history xtask/src/nemesis.rs",
+        "host/core/replica/src tests/cluster/nemesis tests/history xtask/src/nemesis.rs",
     ),
     check(
         &stories::REDIS,
-        "host/gateway/src/burst.rs host/gateway/src/call host/gateway/src/resp host/gateway/src/tcp_client.rs \
-         host/gateway/src/wait_queues* host/glob host/machine/src/data/keyspace plugins/kv/src",
+        "host/features/gateway/src/burst.rs host/features/gateway/src/call host/features/gateway/src/resp host/features/gateway/src/tcp_client.rs \
+         host/features/gateway/src/wait_queues* host/support/glob host/features/machine/src/data/keyspace plugins/kv/src",
     ),
     check(&planted("planted-8"), PLANTED),
     check(
@@ -164,21 +164,21 @@ pub(super) const ROTATING: &[Check] = &[
     check(
         &steps::WITHOUT_SDK,
         "docs/reference/plugins/other-languages.md docs/reference/plugins/wasip2.md \
-         host/machine/src/access/imports.rs host/machine/src/data/keyspace/imports \
-         host/machine/src/data/settings/imports.rs host/machine/src/data/tables/imports.rs host/machine/src/outbox/imports.rs \
-         host/machine/src/plugins/logs/imports.rs host/machine/src/sandbox host/machine/src/time/imports.rs \
-         host/machine/src/time/timers/imports.rs host/machine/src/watch/imports.rs plugins/other-languages \
+         host/features/machine/src/access/imports.rs host/features/machine/src/data/keyspace/imports \
+         host/features/machine/src/data/settings/imports.rs host/features/machine/src/data/tables/imports.rs host/features/machine/src/outbox/imports.rs \
+         host/features/machine/src/plugins/logs/imports.rs host/features/machine/src/sandbox host/features/machine/src/time/imports.rs \
+         host/features/machine/src/time/timers/imports.rs host/features/machine/src/watch/imports.rs plugins/other-languages \
          tests/conformance/tests/languages.rs wit",
     ),
     check(
         &steps::REDIS_LIBRARIES,
-        "host/gateway/src/resp plugins/kv/lua/src plugins/kv/src tests/conformance/clients tests/conformance/redis-suite \
+        "host/features/gateway/src/resp plugins/kv/lua/src plugins/kv/src tests/conformance/clients tests/conformance/redis-suite \
          tests/conformance/tests/clients.rs tests/conformance/tests/libraries* tests/conformance/tests/redis_suite*",
     ),
     check(
         &steps::WEB_TEMPLATE,
-        "client/typescript/src host/gateway/src/sites.rs host/machine/src/logins host/machine/src/passwords \
-         host/machine/src/sites hostctl/templates tests/conformance/tests/web_template.rs tests/conformance/web-template \
+        "client/typescript/src host/features/gateway/src/sites.rs host/features/machine/src/logins host/features/machine/src/passwords \
+         host/features/machine/src/sites hostctl/templates tests/conformance/tests/web_template.rs tests/conformance/web-template \
          tools/project examples/web-recipes",
     ),
     check(
@@ -187,8 +187,8 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::COMPILERS,
-        "Cargo.lock host/machine/build.rs host/machine/src/sandbox/engine.rs host/machine/src/sandbox/config.rs \
-         host/machine/src/sandbox/meter host/machine/tests/machine/meter.rs host/machine/tests/machine/recorded tests/modules",
+        "Cargo.lock host/features/machine/build.rs host/features/machine/src/sandbox/engine.rs host/features/machine/src/sandbox/config.rs \
+         host/features/machine/src/sandbox/meter host/features/machine/tests/machine/meter.rs host/features/machine/tests/machine/recorded tests/modules",
     ),
     check(&steps::SITE, "docs xtask/site xtask/src/docs.rs"),
     check(
@@ -354,7 +354,7 @@ mod tests {
         xtask/src/main.rs xtask/src/plugins.rs xtask/src/run.rs";
 
     /// Measurements that are made by hand. Every run compiles or lints them.
-    const BY_HAND: &str = "bench/bugs bench/login-flood.py bench/pocketbase host/machine/examples host/replica/examples";
+    const BY_HAND: &str = "bench/bugs bench/login-flood.py bench/pocketbase host/features/machine/examples host/core/replica/examples";
 
     /// A plan in which all checks have this cost. Those at these positions have changed at these times, and all others have passed.
     fn plan(commits: usize, cost: Duration, changed: &[(usize, u64)]) -> Plan {

@@ -58,7 +58,7 @@ pub(super) fn all() -> impl Iterator<Item = &'static Step> {
 }
 
 /// The packages whose tests are in the short suite, except for the slow ones.
-const SHORT_PACKAGES: [&str; 3] = ["client", "host/replica", "host/store"];
+const SHORT_PACKAGES: [&str; 3] = ["client", "host/core/replica", "host/core/store"];
 
 /// The modules of the machine's integration tests that are in the short suite.
 const SHORT_MACHINE_TESTS: [&str; 4] = [

@@ -20,7 +20,7 @@ pub(super) const TARGET: Target = Target {
     inputs: 20_000,
 };
 
-#[path = "../../../../host/gateway/src/parse.rs"]
+#[path = "../../../../host/features/gateway/src/parse.rs"]
 #[allow(dead_code, unreachable_pub)]
 mod parse;
 

@@ -17,7 +17,7 @@ pub(super) const TARGET: Target = Target {
     inputs: 20_000,
 };
 
-#[path = "../../../../host/replica/src/raft/log_store/journal/frame.rs"]
+#[path = "../../../../host/core/replica/src/raft/log_store/journal/frame.rs"]
 #[allow(dead_code, unreachable_pub)]
 mod frame;
 

@@ -19,7 +19,7 @@ use self::record::{
     Fact, Facts, GroupMeta, Identity, LogKey, Meta, Record, read_entry, read_row, write_row,
 };
 
-#[path = "../../../../host/replica/src/raft/log_store/record.rs"]
+#[path = "../../../../host/core/replica/src/raft/log_store/record.rs"]
 #[allow(dead_code, unreachable_pub)]
 pub(super) mod record;
 

@@ -16,7 +16,7 @@ pub(super) const TARGET: Target = Target {
 
 use self::decode::{Bounds, Decoder, Malformed, Next};
 
-#[path = "../../../../host/gateway/src/resp/wire/decode.rs"]
+#[path = "../../../../host/features/gateway/src/resp/wire/decode.rs"]
 #[allow(unreachable_pub, dead_code)]
 mod decode;
 

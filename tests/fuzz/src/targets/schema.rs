@@ -164,7 +164,7 @@ fn description() -> PluginDescription {
 
 /// The test vectors of the encodings.
 fn seeds() -> Vec<Vec<u8>> {
-    let vectors = include_str!("../../../../host/schema/vectors.json");
+    let vectors = include_str!("../../../../host/core/schema/vectors.json");
     let vectors: Value = serde_json::from_str(vectors).expect("the vectors are JSON");
     let list = |name: &str| {
         vectors[name]

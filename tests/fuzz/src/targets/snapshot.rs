@@ -26,7 +26,7 @@ pub(super) const TARGET: Target = Target {
     inputs: 100,
 };
 
-/// The chunks, as defined in `host/store/src/checkpoint/snapshot.rs`.
+/// The chunks, as defined in `host/core/store/src/checkpoint/snapshot.rs`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Chunk {
     Head { format: u32, position: Position },
@@ -212,7 +212,7 @@ fn changed(choices: &mut Unstructured<'_>, mut chunks: Vec<Vec<u8>>) -> Vec<Vec<
 }
 
 /// Changes rows, then corrects the checksums and the digest, as documented in
-/// `host/store`.
+/// `host/core/store`.
 fn resealed(choices: &mut Unstructured<'_>, chunks: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
     let decode = |chunk: &Vec<u8>| hostd_protocol::codec::decode(chunk).expect("its own form");
     let mut chunks: Vec<Chunk> = chunks.iter().map(decode).collect();

@@ -15,11 +15,11 @@ pub(super) const TARGET: Target = Target {
 
 use self::protocols::{Protocol, sniff};
 
-#[path = "../../../../host/gateway/src/tcp/sniff.rs"]
+#[path = "../../../../host/features/gateway/src/tcp/sniff.rs"]
 #[allow(unreachable_pub)]
 mod protocols;
 
-#[path = "../../../../host/gateway/src/tcp/proxy_header.rs"]
+#[path = "../../../../host/features/gateway/src/tcp/proxy_header.rs"]
 mod proxy_header;
 
 const LINE_BYTES_MAX: usize = 64;

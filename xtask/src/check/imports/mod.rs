@@ -22,25 +22,25 @@ use source::Module;
 
 /// Crates whose modules are layers. The first lines of each module say what it must not know.
 const LAYERED: [&str; 7] = [
-    "host/archive",
-    "host/backup",
-    "host/gateway",
+    "host/features/archive",
+    "host/features/backup",
+    "host/features/gateway",
     "host/hostd",
-    "host/machine",
-    "host/replay",
-    "host/replica",
+    "host/features/machine",
+    "host/features/replay",
+    "host/core/replica",
 ];
 
 /// Crates whose first lines say it for all of their modules.
 const FLAT: [&str; 14] = [
     "client",
-    "host/app",
-    "host/pki",
-    "host/protocol",
-    "host/query",
-    "host/quic",
-    "host/store",
-    "host/verify",
+    "host/features/app",
+    "host/support/pki",
+    "host/core/protocol",
+    "host/core/query",
+    "host/core/quic",
+    "host/core/store",
+    "host/features/verify",
     "hostctl",
     "tests/history",
     "tools/codegen",
@@ -51,9 +51,9 @@ const FLAT: [&str; 14] = [
 
 /// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`, also if the feature is in a folder.
 const PARTS: [(&str, &str, &str); 3] = [
-    ("host/machine", "commands", "machine"),
-    ("host/machine", "reads", "view"),
-    ("host/machine", "imports", "sandbox::imports"),
+    ("host/features/machine", "commands", "machine"),
+    ("host/features/machine", "reads", "view"),
+    ("host/features/machine", "imports", "sandbox::imports"),
 ];
 
 /// Checks all crates, and says which files close a circle.
@@ -252,7 +252,10 @@ mod tests {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, text).unwrap();
         }
-        let graph = Graph::of("host/machine", &source::read(directory.path()).unwrap());
+        let graph = Graph::of(
+            "host/features/machine",
+            &source::read(directory.path()).unwrap(),
+        );
         (graph, directory)
     }
 
