@@ -29,68 +29,79 @@
 #![cfg_attr(not(test), warn(clippy::unwrap_used))]
 
 mod access;
+mod bulk;
 mod data;
 mod deploy;
 mod erasure;
+mod invariants;
 mod logins;
 mod machine;
 mod outbox;
+mod ownership;
 mod passwords;
 mod plugins;
+mod replay;
 mod sandbox;
 mod sessions;
+mod settings;
 mod sites;
 mod state;
+mod tables;
 mod time;
+mod timers;
+mod verification;
 mod view;
 mod watch;
+mod webhooks;
+mod zones;
 
 pub use access::policy;
 pub use access::restored::LaterPolicy;
-pub use data::bulk::reads::BulkReader;
-pub use data::settings::reads::SettingsReader;
-pub use data::tables::reads::TablesReader;
+pub use bulk::reads::BulkReader;
 pub use deploy::reads::{DeploysReader, Rollback};
 pub use erasure::reads::ErasureReader;
 pub use erasure::{Cut, Mark, Rounds, reads::Held};
+pub use invariants::gate::MigrationCheck;
+pub use invariants::reads::Audit;
+pub use invariants::reads::AuditsReader;
+pub use invariants::reads::monitor::Monitor;
 pub use logins::reads::LoginsReader;
 pub use logins::reads::{Login, LoginGenerations};
 pub use logins::{login_has_ended, login_shard};
+pub use machine::TurnEnds;
 pub use machine::{Applied, Durable, Input, Machine, Place, PlaceObserver, turn_is_over};
-pub use machine::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch, TurnEnds};
 pub use machine::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use machine::{Changed, ChangedKind, Effects};
 pub use machine::{Savepoint, SnapshotSum, check_snapshot, restore};
 pub use outbox::reads::OutboxReader;
 pub use outbox::reads::{PluginBacklog, ReadyRequest};
 pub use outbox::{AttemptTimes, OutboxVersion, RequestRecord};
+pub use ownership::reads::OwnershipReader;
+pub use ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowAccess};
 pub use passwords::reads::PasswordsReader;
 pub use passwords::{DeviceId, HashCost, PasswordAttempt, PasswordTask, device_token};
 pub use plugins::catalogue::Catalogue;
-pub use plugins::gate::reads::MigrationCheck;
-pub use plugins::invariants::reads::Audit;
-pub use plugins::invariants::reads::AuditsReader;
-pub use plugins::invariants::reads::monitor::Monitor;
 pub use plugins::logs::{Kept, PluginLogs, Ring};
-pub use plugins::ownership::reads::OwnershipReader;
-pub use plugins::ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowAccess};
-pub use plugins::reads::PluginsReader;
+pub use replay::deferred::{Deferred, DeferredChange, Fate};
+pub use replay::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch};
 pub use sandbox::{
     CALL_DEPTH_MAX, CompileError, DescriptionProblem, Engine, Event, Inspection, Plugin,
     PluginError, UsageMetrics, is_name, serve_as_compiler,
 };
+pub use settings::reads::SettingsReader;
 pub use sites::reads::SitesReader;
-pub use state::deferred::{Deferred, DeferredChange, Fate};
-pub use state::verification::{
+pub use tables::reads::TablesReader;
+pub use time::dates::{CORRECTION_NS, Dates};
+pub use timers::reads::TimersReader;
+pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
-pub use time::dates::{CORRECTION_NS, Dates};
-pub use time::reads::ZonesReader;
-pub use time::timers::reads::TimersReader;
+pub use view::plugins::PluginsReader;
 pub use view::{Answered, Budget, Dependencies, Query, QueryTime, View, Views};
 pub use watch::reads::WatchesReader;
 pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use watch::{ChangedKeys, LazyChanged, Past};
+pub use zones::ZonesReader;
 
 pub use hostd_protocol::Revision;
 pub use hostd_schema::{Invariant, Ownership, OwnershipAction};

@@ -4,7 +4,6 @@
 
 pub(crate) mod callees;
 pub(crate) mod guards;
-pub(crate) mod imports;
 pub mod policy;
 pub(crate) mod restored;
 pub(crate) mod revoked;

@@ -2,7 +2,6 @@
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: how a plugin runs, and which plugins a cluster has.
 
-pub(crate) mod bulk;
 pub(crate) mod keyspace;
 pub(crate) mod settings;
 pub(crate) mod tables;

@@ -8,8 +8,8 @@ use hostd_protocol::erasure::Hold;
 use super::Rounds;
 use crate::Fault;
 use crate::plugins::writers;
-use crate::sessions::deliveries;
 use crate::view::View;
+use crate::webhooks::deliveries;
 
 /// A hold, after the time from which it may have copies. That is 0 if the time is unknown.
 pub type Held = (TimeNs, Hold);

@@ -5,6 +5,7 @@
 
 mod commands;
 pub(crate) mod imports;
+pub(crate) mod issuers;
 pub(crate) mod reads;
 
 use hostd_protocol::logins::ID_DIGITS;

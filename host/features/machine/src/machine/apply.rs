@@ -93,7 +93,7 @@ impl Machine {
     }
 
     /// Runs these commands of a batch. Takes a mid-batch snapshot after each number of commands in `snapshot_after`.
-    pub(super) fn apply_batch(
+    pub(crate) fn apply_batch(
         &mut self,
         position: Position,
         batch: &Batch,

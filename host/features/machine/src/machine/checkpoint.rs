@@ -11,9 +11,9 @@ use hostd_store::{
 use super::{Durable, Machine};
 use crate::outbox::endpoints::Pauses;
 use crate::plugins::catalogue::Catalogue;
-use crate::sessions::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::state::State;
 use crate::state::system::{Bootstrap, PARENT};
+use crate::webhooks::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::{Fault, Position};
 
 /// A state between two checkpoints, to which [`Machine::return_to`] goes back.

@@ -14,7 +14,7 @@ use crate::data::tables::indexes::Indexes;
 use crate::plugins::catalogue::Installed;
 use crate::sandbox::{Event, Plugin};
 
-pub(super) type Changes = BTreeMap<Changed, [Option<Vec<u8>>; 2]>;
+pub(crate) type Changes = BTreeMap<Changed, [Option<Vec<u8>>; 2]>;
 
 /// The plugin, the topic and the payload of an event.
 type Publication = (Arc<str>, Arc<str>, Arc<[u8]>);
@@ -57,7 +57,7 @@ pub enum ChangedKind {
 }
 
 /// The way from a running version's rows to those of the next one, if that converts them one by one.
-pub(super) fn transition<'a>(running: &'a Plugin, next: &'a Plugin) -> Option<Transition<'a>> {
+pub(crate) fn transition<'a>(running: &'a Plugin, next: &'a Plugin) -> Option<Transition<'a>> {
     let (from, described) = (running.description().state_version, next.description());
     let converts = described.migrates_by_key && described.migrates_state_versions.contains(&from);
     (converts && !next.reads_rows_of(running)).then(|| Transition {
@@ -69,7 +69,7 @@ pub(super) fn transition<'a>(running: &'a Plugin, next: &'a Plugin) -> Option<Tr
 
 impl Effects {
     /// Notes a plugin's part of the writes, before they are merged. `databases` are those after the command.
-    pub(super) fn note(
+    pub(crate) fn note(
         &mut self,
         (installed, databases): (&Installed, &[Database]),
         (layers, writes): (&Layers, &Writes),
@@ -136,7 +136,7 @@ impl Effects {
         Ok(())
     }
 
-    pub(super) fn note_events(&mut self, events: &[Event]) {
+    pub(crate) fn note_events(&mut self, events: &[Event]) {
         let all = events.iter().cloned();
         self.events
             .extend(all.map(|it| (it.plugin, it.topic, it.payload)));

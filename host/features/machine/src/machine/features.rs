@@ -2,11 +2,11 @@
 
 use super::Machine;
 use super::call::Runner;
-use crate::data::bulk::commands::Bulk;
-use crate::data::settings::commands::Settings;
+use crate::bulk::commands::Bulk;
 use crate::plugins::catalogue::commands::Plugins;
 use crate::plugins::migrations::commands::Migrator;
 use crate::sandbox::Purpose;
+use crate::settings::commands::Settings;
 use crate::state::context::{Context, Parts};
 use crate::time::Moment;
 use crate::time::timers::failed::commands::FailedTimers;

@@ -14,26 +14,18 @@
 //! The commands of a feature are in its folder, such as `outbox::commands`. `features` lends most of them only the
 //! parts of the machine that they need.
 //!
-//! `replay`, `stepwise`, `rebuild` and `restore` use a machine that is not the node's own.
-//!
 //! It must not know: consensus, clients, what reads the state.
 
 mod apply;
 pub(crate) mod call;
 mod checkpoint;
 pub(crate) mod commit;
-mod converted;
-mod effects;
+pub(crate) mod effects;
 mod features;
 pub(crate) mod logs;
-mod rebuild;
 pub(crate) mod record;
-mod replay;
 mod restore;
-mod shadow;
 mod skip;
-mod spill;
-mod stepwise;
 mod transaction;
 pub(crate) mod turns;
 
@@ -45,20 +37,16 @@ use redb::StorageBackend;
 
 pub use checkpoint::Savepoint;
 pub use effects::{Changed, ChangedKind, Effects};
-pub use rebuild::Rebuild;
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
-pub use replay::{Replay, ReplaySource};
 pub use restore::{SnapshotSum, check_snapshot, restore};
 pub use skip::{Place, PlaceObserver};
-pub use spill::Scratch;
-pub use stepwise::AppliedPart;
 pub use turns::{TurnEnds, turn_is_over};
 
 use crate::plugins::logs::PluginLogs;
 use crate::sandbox::{Engine, Event, LogInstances};
 use crate::state::State;
-use crate::state::verification::Verifier;
 use crate::time::Moment;
+use crate::verification::Verifier;
 use crate::view::{View, Views};
 use crate::watch::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};
@@ -99,7 +87,7 @@ pub struct Applied {
     /// Only in a replay: each command that changed the plugins or their databases, by its position, with the state after it.
     pub switches: Vec<(u32, Arc<View>)>,
     /// Only in a replay: what the commands did to timers and to requests of the outbox, in order.
-    pub deferred: Vec<crate::state::deferred::DeferredChange>,
+    pub deferred: Vec<crate::replay::deferred::DeferredChange>,
 }
 
 /// What is on disk: the state at the last durable checkpoint.
@@ -128,10 +116,10 @@ pub struct Machine {
     has_made_login: bool,
     /// Set by each call that draws cryptographic bytes.
     has_drawn_secret: bool,
-    turns: turns::Turns,
+    pub(crate) turns: turns::Turns,
     pub(crate) cursor: skip::Cursor,
     /// Only a dry run sets them.
-    turn_ends: Option<TurnEnds>,
+    pub(crate) turn_ends: Option<TurnEnds>,
     durable: Durable,
     /// Members at the checkpoint that is being written.
     frozen_membership: Option<Vec<u8>>,

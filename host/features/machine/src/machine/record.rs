@@ -12,9 +12,9 @@ use serde_bytes::ByteBuf;
 
 use super::{Effects, Machine};
 use crate::outbox::{self, RequestRecord};
+use crate::ownership::Breach;
+use crate::ownership::reads::Checker;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::ownership::Breach;
-use crate::plugins::ownership::reads::Checker;
 use crate::sandbox::{Plugin, Traced};
 use crate::time::Moment;
 use crate::view::View;
@@ -170,19 +170,19 @@ pub(crate) struct Recorder {
     pub(crate) changes: Vec<Change>,
     requests: Vec<RequestRecord>,
     /// The version that a dry run tries, and the effects of the call that runs.
-    pub(super) effects: Option<(Arc<Plugin>, Effects)>,
+    pub(crate) effects: Option<(Arc<Plugin>, Effects)>,
     /// Its nested calls.
-    pub(super) trace: Vec<Traced>,
+    pub(crate) trace: Vec<Traced>,
     /// The state after each call, if a replay asks for it.
-    pub(super) views: Option<Vec<Arc<View>>>,
+    pub(crate) views: Option<Vec<Arc<View>>>,
     pub(crate) checker: Option<Checker>,
     /// What that has found in the call that runs.
-    pub(super) breaches: Vec<Breach>,
+    pub(crate) breaches: Vec<Breach>,
 }
 
 impl Recorder {
     /// Saves the changes of the running command, once they have taken effect.
-    pub(super) fn note(&mut self, installed: &Installed, writes: &Writes) {
+    pub(crate) fn note(&mut self, installed: &Installed, writes: &Writes) {
         self.changes = changes(installed, writes);
         self.requests = outbox::requests_in(writes);
     }

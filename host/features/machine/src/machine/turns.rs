@@ -26,10 +26,10 @@ pub(crate) enum Work {
 }
 
 /// What background work has used in the entry that is being applied.
-pub(super) type Turns = BTreeMap<Work, Turn>;
+pub(crate) type Turns = BTreeMap<Work, Turn>;
 
 #[derive(Clone, Copy, Default)]
-pub(super) struct Turn {
+pub(crate) struct Turn {
     fuel: u64,
     steps: u64,
 }
@@ -39,7 +39,7 @@ pub(super) struct Turn {
 pub struct TurnEnds(BTreeMap<Work, u64>);
 
 impl TurnEnds {
-    pub(super) fn of(turns: &Turns) -> Self {
+    pub(crate) fn of(turns: &Turns) -> Self {
         let ended = turns.iter().filter(|it| it.1.fuel >= TURN_FUEL);
         Self(ended.map(|(work, turn)| (*work, turn.steps)).collect())
     }

@@ -4,12 +4,8 @@
 
 pub(crate) mod catalogue;
 mod commands;
-pub(crate) mod gate;
 pub(crate) mod history;
-pub(crate) mod invariants;
 pub(crate) mod logs;
 pub(crate) mod migrations;
-pub(crate) mod ownership;
-pub(crate) mod reads;
 pub(crate) mod uploads;
 pub(crate) mod writers;

@@ -8,13 +8,9 @@
 //! If a session is forgotten early, its client has to open a new one. If an idempotency key were forgotten early, its
 //! command could run twice. So keys are removed only by age, and new ones are refused if there are too many.
 //!
-//! `deliveries` does the same for webhooks, and `commands` runs each of those once.
-//!
-//! Except for `commands`, it must not know: plugins, and what a command does.
+//! It must not know: plugins, and what a command does.
 
 mod admit;
-mod commands;
-pub(crate) mod deliveries;
 mod fingerprint;
 mod keep;
 mod rows;

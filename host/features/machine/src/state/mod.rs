@@ -4,10 +4,8 @@
 
 pub(crate) mod backoffs;
 pub(crate) mod context;
-pub(crate) mod deferred;
 mod removals;
 pub(crate) mod system;
-pub(crate) mod verification;
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
@@ -16,7 +14,7 @@ use hostd_protocol::cluster_version::{VERSION_CLIENT_RULES, VERSION_END_USERS, V
 use hostd_protocol::{Limits, Policy, TimeNs};
 use hostd_store::{Base, Checkpoint, Layers, Old, Sizes, Table};
 
-use crate::data::bulk::KeptRows;
+use crate::bulk::KeptRows;
 use crate::data::keyspace::usage::Usage;
 use crate::data::tables::indexes;
 use crate::erasure::Rounds;
@@ -73,7 +71,7 @@ pub(crate) struct State {
     /// Memory that one commit leaves for the next.
     spare: Option<Box<Counted>>,
     /// Only while a replay applies an entry.
-    pub(crate) trail: Option<deferred::Trail>,
+    pub(crate) trail: Option<crate::replay::deferred::Trail>,
 }
 
 /// Where the search for a timer that no backoff delays goes on. It is this node's own, and changes no result.

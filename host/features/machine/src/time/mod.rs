@@ -4,7 +4,6 @@
 
 pub(crate) mod dates;
 pub(crate) mod imports;
-pub(crate) mod reads;
 pub(crate) mod timers;
 pub(crate) mod zones;
 

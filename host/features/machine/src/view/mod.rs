@@ -11,6 +11,7 @@
 //! It must not know: the machine, and where entries come from.
 
 mod past;
+pub(crate) mod plugins;
 mod query;
 mod readers;
 mod rows;
@@ -33,7 +34,7 @@ use serde_bytes::ByteBuf;
 pub use query::{Answered, Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
-use crate::data::bulk::KeptRows;
+use crate::bulk::KeptRows;
 use crate::data::keyspace::usage::Usages;
 use crate::erasure::Rounds;
 use crate::outbox::OutboxVersion;

@@ -4,21 +4,21 @@
 use std::sync::Arc;
 
 use super::View;
-use crate::data::bulk::reads::BulkReader;
-use crate::data::settings::reads::SettingsReader;
-use crate::data::tables::reads::TablesReader;
+use crate::bulk::reads::BulkReader;
 use crate::deploy::reads::DeploysReader;
 use crate::erasure::reads::ErasureReader;
+use crate::invariants::reads::AuditsReader;
 use crate::logins::reads::LoginsReader;
 use crate::outbox::reads::OutboxReader;
+use crate::ownership::reads::OwnershipReader;
 use crate::passwords::reads::PasswordsReader;
-use crate::plugins::invariants::reads::AuditsReader;
-use crate::plugins::ownership::reads::OwnershipReader;
-use crate::plugins::reads::PluginsReader;
+use crate::settings::reads::SettingsReader;
 use crate::sites::reads::SitesReader;
-use crate::time::reads::ZonesReader;
-use crate::time::timers::reads::TimersReader;
+use crate::tables::reads::TablesReader;
+use crate::timers::reads::TimersReader;
+use crate::view::plugins::PluginsReader;
 use crate::watch::reads::WatchesReader;
+use crate::zones::ZonesReader;
 
 impl View {
     /// The reader of kept rows.

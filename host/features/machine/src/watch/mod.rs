@@ -4,7 +4,6 @@
 
 mod collect;
 mod deferred;
-pub(crate) mod imports;
 mod keys;
 mod lazy;
 mod past;

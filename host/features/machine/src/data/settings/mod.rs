@@ -6,9 +6,7 @@
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: how plugins run, and who may change what.
 
-pub(crate) mod commands;
 pub(crate) mod imports;
-pub(crate) mod reads;
 pub(crate) mod staged;
 
 use hostd_protocol::TimeNs;

@@ -18,7 +18,7 @@ fn all(layers: &Layers) -> Result<BTreeMap<String, StagedSettings>, Fault> {
     Ok(layers.value(&key())?.unwrap_or_default())
 }
 
-pub(super) fn of(layers: &Layers, plugin: &str) -> Result<Option<StagedSettings>, Fault> {
+pub(crate) fn of(layers: &Layers, plugin: &str) -> Result<Option<StagedSettings>, Fault> {
     Ok(all(layers)?.remove(plugin))
 }
 

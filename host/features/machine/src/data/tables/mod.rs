@@ -5,18 +5,16 @@
 //! Except for `commands`, `reads` and `imports`, it must not know: WebAssembly, the log, who asks.
 
 mod access;
-mod commands;
 pub(crate) mod imports;
 pub(crate) mod indexes;
 mod loops;
 mod premature;
 mod query;
-pub(crate) mod reads;
 pub(crate) mod references;
 pub(crate) mod refusals;
 #[cfg(test)]
 mod tests;
-mod totals;
+pub(crate) mod totals;
 mod write;
 
 pub(crate) use access::{Scratch, Stop, Tables};

@@ -42,7 +42,7 @@ pub(super) fn changed(stored: Option<&[u8]>, delta: &Total) -> Option<Value> {
 }
 
 /// Other bytes come only from a migration's raw writes, or from before cluster version 15. `hostctl verify` finds them.
-pub(super) fn decode(stored: &[u8]) -> Total {
+pub(crate) fn decode(stored: &[u8]) -> Total {
     Total::decode(stored).unwrap_or_default()
 }
 

@@ -16,8 +16,8 @@ use super::Planner;
 use super::access::Rules;
 use crate::Fault;
 use crate::data::settings::{self, Stored};
-use crate::plugins::reads::allows;
 use crate::sandbox::Plugin;
+use crate::view::plugins::allows;
 
 /// The steps around the activation of one plugin.
 #[derive(Default)]

@@ -3,7 +3,6 @@
 //! Except for `commands`, it must not know: how a plugin is installed, and who calls it.
 
 pub(crate) mod commands;
-mod logins;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

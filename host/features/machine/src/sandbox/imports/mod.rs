@@ -1,6 +1,8 @@
 //! Lists the interfaces of `wit/` that a plugin can import, and implements those that belong to no feature.
 
+mod caller;
 mod calls;
+mod events;
 mod hashes;
 pub(super) mod random;
 
@@ -16,13 +18,13 @@ type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
 /// Every interface that a component may import, with the first cluster version that has it.
 #[rustfmt::skip]
 const INTERFACES: &[(&str, u32, Option<Add>)] = &[
-    ("caller", since::VERSION_DATABASES, Some(crate::access::imports::add_caller)),
+    ("caller", since::VERSION_DATABASES, Some(caller::add_caller)),
     ("calls", since::VERSION_CALLS, Some(calls::add)),
-    ("claims", since::VERSION_END_USERS, Some(crate::access::imports::add_claims)),
+    ("claims", since::VERSION_END_USERS, Some(caller::add_claims)),
     ("clock", 0, Some(crate::time::imports::add_clock)),
     ("databases", since::VERSION_DATABASES, Some(databases::add)),
     ("deadlines", since::VERSION_SCHEMA, Some(crate::time::imports::add_deadlines)),
-    ("events", 0, Some(crate::watch::imports::add)),
+    ("events", 0, Some(events::add)),
     ("hashes", since::VERSION_TRIGGERS, Some(hashes::add)),
     ("indexes", since::VERSION_PARTIAL_INDEXES, Some(add_marker)),
     ("log", 0, Some(crate::plugins::logs::imports::add)),

@@ -3,11 +3,9 @@
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: what a timer does when it fires.
 
-mod commands;
 pub(crate) mod failed;
 pub(crate) mod imports;
 pub(crate) mod jobs;
-pub(crate) mod reads;
 pub(crate) mod schedules;
 
 use hostd_protocol::TimeNs;

@@ -22,8 +22,8 @@ use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::{Gate, Migration, Migrations, Moving, Others, Phase, Plan, Stepping, patch, row_key};
 use crate::Fault;
-use crate::data::bulk::KeptRows;
-use crate::data::bulk::commands::Bulk;
+use crate::bulk::KeptRows;
+use crate::bulk::commands::Bulk;
 use crate::data::keyspace::placement::{StoredRange, stored_range};
 use crate::data::tables::indexes;
 use crate::machine::call::{Code, Origin, Runner};
