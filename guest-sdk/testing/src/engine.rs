@@ -16,7 +16,7 @@ pub fn engine() -> Arc<Engine> {
 /// An engine with the user's code cache. Without a home directory, or with a read-only one, it has none.
 #[doc(hidden)]
 pub fn new_engine() -> Result<Engine, Fault> {
-    Ok(Engine::new()?
+    Ok(Engine::new(hostd_machine::FEATURES)?
         .with_user_cache()
         .with_incremental_compilation())
 }

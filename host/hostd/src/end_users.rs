@@ -167,7 +167,7 @@ impl EndUsers {
         }
         let view = inner.views.latest();
         let identities = view.policy().rules.keys();
-        let is_plugin = |name: &str| view.catalogue().is_issuer(name);
+        let is_plugin = |name: &str| view.logins().is_issuer(name);
         for name in inner.issuers.keys().flatten().filter(|it| is_plugin(it)) {
             warn(WarningKind::JwtConflict, collision(name).message);
         }

@@ -17,9 +17,9 @@ use crate::start_error::StartError;
 pub(crate) fn open(config: &NodeConfig, data: &Path) -> Result<Engine, StartError> {
     let engine = if config.plugins.perf_map {
         create_perf_map()?;
-        Engine::with_perf_map()?
+        Engine::with_perf_map(hostd_machine::FEATURES)?
     } else {
-        Engine::new()?
+        Engine::new(hostd_machine::FEATURES)?
     };
     let mut entropy = [0; 16];
     getrandom::fill(&mut entropy)

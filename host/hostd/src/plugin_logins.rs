@@ -204,7 +204,7 @@ pub(crate) fn check(view: &View, caller: &Caller) -> Result<(), Failure> {
         return Ok(());
     };
     if Claims::login_of(claims).is_none() {
-        return if view.catalogue().is_issuer(issuer) {
+        return if view.logins().is_issuer(issuer) {
             Err(collision(issuer))
         } else {
             Ok(())

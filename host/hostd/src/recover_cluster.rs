@@ -127,7 +127,7 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
         path: path.clone(),
         source,
     };
-    let engine = Engine::new().map_err(StartError::from)?;
+    let engine = Engine::new(hostd_machine::FEATURES).map_err(StartError::from)?;
     let engine = Arc::new(engine.keep_compiled(compiled(&options.place.data)));
     let survivor = Survivor::examine(&path, node, Arc::clone(&engine)).map_err(unusable)?;
     let others = survivor.members.iter().filter(|(id, ..)| *id != node);

@@ -67,7 +67,7 @@ pub struct RecoverEntryOptions {
 /// The node runs, its files cannot be used, another command fails than the one to skip, or the operator does not confirm.
 pub async fn run(options: RecoverEntryOptions) -> Result<(), RecoverClusterError> {
     let (id, data) = open_node(&options.place)?;
-    let engine = Engine::new().map_err(StartError::from)?;
+    let engine = Engine::new(hostd_machine::FEATURES).map_err(StartError::from)?;
     let directory = data.path().to_owned();
     let node = StoppedNode {
         directory: &directory,

@@ -36,7 +36,7 @@ impl Visibility {
     pub(crate) fn may_list(self, view: &View, caller: &Caller) -> bool {
         let policy = view.policy();
         let is_visitor = !self.has_password
-            && (self.serves_site || view.catalogue().has_issuer())
+            && (self.serves_site || view.logins().has_issuer())
             && caller.credential.is_none()
             && &*caller.identity == DEFAULT_IDENTITY;
         let is_end_user = subject_of(policy, &caller.identity).is_some();

@@ -54,7 +54,8 @@ impl NewNode {
         if self.is_clone {
             restoration = restoration.for_clone();
         }
-        let engine = Engine::new().map_err(|fault| Exit::Failed(fault.to_string()))?;
+        let engine = Engine::new(hostd_machine::FEATURES)
+            .map_err(|fault| Exit::Failed(fault.to_string()))?;
         let engine = engine.with_user_cache();
         let stopped = stop::stopped()?;
         let directory = self.data.join(format!("node-{}", self.node));

@@ -25,7 +25,7 @@ fn listed<T: AsRef<str>>(names: impl IntoIterator<Item = T>) -> String {
 
 impl Declared {
     pub(super) fn of(plugin: &Plugin) -> Self {
-        let checks = plugin.ownership();
+        let checks = hostd_machine::ownership_of(plugin);
         let tables = plugin.schema().tables.iter().map(|it| it.name.clone());
         let (checked, unchecked): (BTreeSet<_>, _) =
             tables.partition(|name| checks.iter().any(|it| it.table == *name));

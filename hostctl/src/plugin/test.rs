@@ -78,8 +78,8 @@ pub(super) fn run(global: &Global, arguments: Test) -> Result<(), Exit> {
     }
     let failed = tested.iter().filter(|one| one.has_failed()).count();
     let is_wanted = !arguments.no_fuzz && arguments.scripts.is_empty();
-    let has_checks =
-        !plugin.plugin.invariants().is_empty() || !plugin.plugin.ownership().is_empty();
+    let has_checks = !plugin.plugin.invariants().is_empty()
+        || !hostd_machine::ownership_of(&plugin.plugin).is_empty();
     let fuzzes = is_wanted && failed == 0 && has_checks;
     let searched = fuzzes
         .then(|| fuzz::short(&plugin, &arguments.directory))

@@ -414,7 +414,8 @@ const OTHER_TARGET: &str = "sparc64-unknown-linux-gnu";
 /// Makes a node's directory from a snapshot, as a hostd for [`OTHER_TARGET`] does, and replaces the snapshot by one of
 /// that node.
 fn move_to_other_target(file: &Path, directory: &Path) -> Result<()> {
-    let engine = Engine::new()?.keep_compiled(directory.with_file_name("compiled"));
+    let engine =
+        Engine::new(hostd_machine::FEATURES)?.keep_compiled(directory.with_file_name("compiled"));
     let engine = Arc::new(engine.with_target_name(OTHER_TARGET));
     let restoration = Restoration {
         node: 1,

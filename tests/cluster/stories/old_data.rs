@@ -643,7 +643,7 @@ fn a_snapshot_of_a_stopped_node_of_a8cfe39_leaves_its_state_in_format_1() {
         unpack(cluster, "a8cfe39")?;
         let directory = cluster.data().join("node-1");
         let state = std::fs::read(directory.join("state.redb"))?;
-        let engine = std::sync::Arc::new(Engine::new()?.with_user_cache());
+        let engine = std::sync::Arc::new(Engine::new(hostd_machine::FEATURES)?.with_user_cache());
         let last = hostd_backup::Survivor::examine(&directory, 1, engine)?.last;
         let backup = cluster.directory().join("backup.hostd");
         std::fs::remove_file(&backup)?;

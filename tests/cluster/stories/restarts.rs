@@ -72,7 +72,8 @@ fn a_stopping_node_has_a_logged_checkpoint_of_what_it_applied() {
             node.stop(WAIT_TIMEOUT)?;
             let state = node.launch.directory().join("state.redb");
             let state = hostd_replica::open_database(&state, true, 1 << 20)?;
-            let engine = Engine::new()?.keep_compiled(node.launch.data.join("compiled"));
+            let engine = Engine::new(hostd_machine::FEATURES)?
+                .keep_compiled(node.launch.data.join("compiled"));
             let position = Machine::open(Arc::new(engine), state)?.position();
             // A busy disk may take longer than the node waits.
             ensure!(

@@ -31,7 +31,7 @@ impl Hold {
             .mode(0o700)
             .recursive(true)
             .create(&directory)?;
-        let engine = Engine::new()?.keep_compiled(directory.clone());
+        let engine = Engine::new(hostd_machine::FEATURES)?.keep_compiled(directory.clone());
         engine.compile(component)?;
         let mut files = fs::read_dir(directory)?.flatten();
         // All others are pipes.

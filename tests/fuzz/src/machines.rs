@@ -13,7 +13,9 @@ use crate::disk::Disk;
 /// One engine for the whole process, so that each component is compiled only once.
 pub fn engine() -> Arc<Engine> {
     static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
-    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().expect("an engine"))))
+    Arc::clone(
+        ENGINE.get_or_init(|| Arc::new(Engine::new(hostd_machine::FEATURES).expect("an engine"))),
+    )
 }
 
 /// The component of a crate of this workspace. It is built once in each process, and the engine

@@ -130,7 +130,11 @@ impl Fixtures {
             broken: read("orders-broken")?,
             lossy: read("orders-migrated")?,
         };
-        let engine = Arc::new(Engine::new()?.keep_compiled(compiled).with_all_imports());
+        let engine = Arc::new(
+            Engine::new(hostd_machine::FEATURES)?
+                .keep_compiled(compiled)
+                .with_all_imports(),
+        );
         let plugins = hostd::load_plugins(&engine, &files)?;
         let (nodes, client, guest) = certificates(directory)?;
         Ok(Self {

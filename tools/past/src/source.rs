@@ -62,7 +62,8 @@ pub fn recovery(reader: ArchiveReader, scratch: Option<PathBuf>) -> Result<Recov
             error.kind()
         ))
     })?;
-    let engine = Engine::new().map_err(|fault| error(&fault.into(), None))?;
+    let engine =
+        Engine::new(hostd_machine::FEATURES).map_err(|fault| error(&fault.into(), None))?;
     let recovery = Recovery::new(reader, &engine.with_user_cache(), state);
     let mut recovery = recovery.map_err(|why| error(&why, None))?;
     recovery.scratch = Scratch::new(create);

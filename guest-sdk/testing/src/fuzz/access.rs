@@ -129,7 +129,7 @@ impl Run {
         let was_listed = (self.access.foreign_rows).contains_key(&breaches.first()?.command);
         for breach in breaches {
             let view = self.story.host.view();
-            let checks = view.catalogue().plugin(&self.schema.name)?.ownership();
+            let checks = hostd_machine::ownership_of(view.catalogue().plugin(&self.schema.name)?);
             if checks.iter().any(|it| it.table == breach.table) {
                 if !self.known.accepted.contains(&breach.name()) {
                     // As a script shows it, with all fields of the row.

@@ -11,12 +11,7 @@ const HANDED_OVER_PERCENT: usize = 70;
 
 /// Adds the declared identities that the scripts do not use. A plugin with logins has only the users that it has logged in.
 pub(super) fn add_declared(run: &Run, callers: &mut Vec<Caller>) {
-    let is_issuer = run
-        .story
-        .host
-        .view()
-        .catalogue()
-        .is_issuer(&run.schema.name);
+    let is_issuer = run.story.host.view().logins().is_issuer(&run.schema.name);
     let own_users = format!("{JWT_PREFIX}:{}:", run.schema.name);
     for identity in run.story.host.app().iter().flat_map(|app| app.clients()) {
         let is_made_up = is_issuer && identity.starts_with(&own_users);

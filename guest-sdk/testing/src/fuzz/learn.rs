@@ -120,7 +120,8 @@ impl Learner<'_> {
         let schema = self.run.schema.clone();
         let view = self.run.story.host.view();
         let plugin = view.catalogue().plugin(&schema.name);
-        self.known.has_users |= plugin.is_some_and(|it| !it.ownership().is_empty());
+        self.known.has_users |=
+            plugin.is_some_and(|it| !hostd_machine::ownership_of(it).is_empty());
         for command in schema.commands.iter().filter(|it| it.is_for_callers()) {
             for example in &command.examples {
                 if !self.model.calls.contains_key(&*command.name)

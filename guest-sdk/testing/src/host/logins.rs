@@ -48,7 +48,7 @@ impl Host {
     /// Keeps the new tokens in an outcome.
     pub(super) fn note_tokens(&mut self, outcome: &Outcome) {
         let view = self.view();
-        if !view.catalogue().has_issuer() {
+        if !view.logins().has_issuer() {
             return;
         }
         for rest in show(outcome).split(TOKEN_PREFIX).skip(1) {

@@ -51,7 +51,7 @@ impl Host {
         rows: &[(String, Value)],
     ) -> Result<Vec<(String, Value)>, String> {
         let plugin = self.plugin.clone();
-        let tried = self.machine_mut().try_step((&plugin, step), rows);
+        let tried = self.machine_mut().try_step(&plugin, step, rows);
         tried.map_err(|fault| fault.to_string())?
     }
 

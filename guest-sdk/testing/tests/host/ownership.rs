@@ -366,7 +366,7 @@ fn what_cannot_be_checked_is_reported() {
 #[test]
 fn a_wrong_declaration_fails_an_inspection_but_no_installation() {
     let wrong = patched("vaults", "byToken", "byTaken");
-    let problem = engine().inspect(&wrong).unwrap().problems[0].to_string();
+    let problem = hostd_machine::inspect(&engine(), &wrong).unwrap().problems[0].to_string();
     assert!(problem.contains("unknown command byTaken"), "{problem}");
     let found = calls(&mut Host::new(&wrong), "bob", &["red"]);
     assert!(found[0].contains("the declarations are wrong"), "{found:?}");

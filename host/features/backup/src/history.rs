@@ -92,7 +92,12 @@ impl History {
         log: LogDisk,
         node: NodeId,
     ) -> Result<Self, HistoryError> {
-        Self::open_on(Arc::new(Engine::new()?.with_user_cache()), state, log, node)
+        Self::open_on(
+            Arc::new(Engine::new(hostd_machine::FEATURES)?.with_user_cache()),
+            state,
+            log,
+            node,
+        )
     }
 
     /// As [`History::open`], with an engine that exists already.

@@ -107,7 +107,7 @@ fn main() -> ExitCode {
     let backend = redb::backends::FileBackend::new(disk);
     let version =
         std::env::var("CLUSTER_VERSION").map_or(u32::MAX, |it| it.parse().expect("a number"));
-    let engine = Engine::new().expect("an engine");
+    let engine = Engine::new(hostd_machine::FEATURES).expect("an engine");
     let engine = Arc::new(engine.up_to_cluster_version(version));
     let identity = engine.honours().last().expect("a version").clone();
     let begun = Instant::now();

@@ -17,7 +17,8 @@ impl Rows for hostd_machine::Rows {
 /// A state with a session for each principal.
 fn state(principals: impl IntoIterator<Item = String>) -> hostd_machine::Rows {
     static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
-    let engine = Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().unwrap())));
+    let engine =
+        Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new(hostd_machine::FEATURES).unwrap())));
     let mut machine = Machine::open(engine, InMemoryBackend::new()).unwrap();
     let mut commands = vec![Command::Bootstrap {
         cluster: "test".into(),

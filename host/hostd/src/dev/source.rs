@@ -80,7 +80,9 @@ impl Source {
         let Origin::Directory(_) = self.origin else {
             return Vec::new();
         };
-        let problems = engine.inspect(component).unwrap_or_default().problems;
+        let problems = hostd_machine::inspect(engine, component)
+            .unwrap_or_default()
+            .problems;
         let [PluginError::Query(first), ..] = &problems[..] else {
             return Vec::new();
         };

@@ -216,7 +216,7 @@ impl Authenticator for Service {
             closed: self.logins.closed(view.policy()),
             identity: self
                 .logins
-                .anonymous_identity(view.policy(), view.catalogue().has_issuer()),
+                .anonymous_identity(view.policy(), view.logins().has_issuer()),
             has_users: !view.policy().users.is_empty(),
             has_rules: !view.policy().is_open(),
             is_local_only: !self.logins.is_guarded(view.policy()),

@@ -66,7 +66,7 @@ impl Report {
             .into_iter()
             .map(String::from)
             .collect();
-        let found = engine.inspect(&component).map_err(unable)?;
+        let found = hostd_machine::inspect(engine, &component).map_err(unable)?;
         report.take(found.problems, &component);
         report
             .warnings

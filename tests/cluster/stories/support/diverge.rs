@@ -51,7 +51,8 @@ pub(crate) fn set(key: &str, value: &str) -> Command {
 /// something else.
 fn diverge(directory: &Path, term: u64, command: Command) -> Result<()> {
     let state = hostd_replica::open_database(&directory.join("state.redb"), true, 1 << 20)?;
-    let engine = Engine::new()?.keep_compiled(directory.with_file_name("compiled"));
+    let engine =
+        Engine::new(hostd_machine::FEATURES)?.keep_compiled(directory.with_file_name("compiled"));
     let mut machine = Machine::open(Arc::new(engine), state)?;
     let next = machine.position().context("it has a state")?.index + 1;
     let batch = Entry::Batch(Batch {

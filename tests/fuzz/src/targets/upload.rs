@@ -62,7 +62,9 @@ fn rig() -> Rig {
 /// The engine of another node, which shares nothing with the first one.
 fn other_engine() -> Arc<Engine> {
     static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
-    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().expect("an engine"))))
+    Arc::clone(
+        ENGINE.get_or_init(|| Arc::new(Engine::new(hostd_machine::FEATURES).expect("an engine"))),
+    )
 }
 
 fn run(bytes: &[u8]) {

@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn access_can_be_taken_away_and_not_given() {
-        let engine = Arc::new(Engine::new().unwrap());
+        let engine = Arc::new(Engine::new(hostd_machine::FEATURES).unwrap());
         let machine = Machine::open(engine, InMemoryBackend::new()).unwrap();
         let view = machine.views().latest();
         let name = || "bob".to_owned();

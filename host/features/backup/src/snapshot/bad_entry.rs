@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use hostd_machine::{Engine, Fault, Machine, Place};
+use hostd_machine::{Engine, Fault, Machine, WorkItem};
 use hostd_protocol::{
     Batch, Command, Entry, NodeId, Revision, Skipped, backup::Target,
     cluster_version::VERSION_SKIPS,
@@ -49,7 +49,7 @@ pub struct StoppedNode<'a> {
 #[derive(Clone, Debug)]
 pub struct BadCommand {
     /// Where it is.
-    pub place: Place,
+    pub place: WorkItem,
     /// Entry, command and caller, in words.
     pub what: String,
     /// How it fails.
@@ -88,7 +88,7 @@ impl StoppedNode<'_> {
         let aborts = attempts
             .earlier
             .filter(|it| !it.is_reported && it.count > 1);
-        machine.observe_places(Some(attempts.observer()));
+        machine.observe_work(Some(attempts.observer()));
         let mut bad = None;
         let walked = history.walk_behind(machine.position(), |entry| {
             if bad.is_some() {
@@ -112,7 +112,7 @@ impl StoppedNode<'_> {
                     }
                     other => return other,
                 };
-                (machine.place(), reason)
+                (machine.work_item(), reason)
             };
             let what = describe(entry, place, &machine);
             bad = Some(BadCommand {
@@ -232,7 +232,7 @@ fn apply(machine: &mut Machine, entry: &LogEntry, content: &Content) -> Result<(
 }
 
 /// Changes the entry of a place, or a later one, as the skip of that place requires.
-fn skip_in(entry: &mut LogEntry, Place { revision, timer }: Place) -> io::Result<()> {
+fn skip_in(entry: &mut LogEntry, WorkItem { revision, timer }: WorkItem) -> io::Result<()> {
     let is_bad = entry.log_id.index() == revision.index;
     let refuse = || {
         Err(io::Error::other(format!(
@@ -290,7 +290,7 @@ mod tests {
             payload: EntryPayload::Normal(Payload::new(Entry::Checkpoint { time: 9, previous })),
         };
         let revision = Revision::start_of(7);
-        skip_in(&mut entry, Place { revision, timer: 0 }).unwrap();
+        skip_in(&mut entry, WorkItem { revision, timer: 0 }).unwrap();
         let Content::Entry(entry) = content(&entry).unwrap() else {
             panic!("it is an entry of the machine");
         };

@@ -224,7 +224,7 @@ pub(super) fn apply_rest(
         let applied = applied.and_then(|applied| applied).map_err(|fault| match fault {
             Fault::Internal(bug) => HistoryError::Absent(format!(
                 "cannot apply {}: {bug}. This is a bug in hostd: run `hostd recover-entry` first",
-                describe(entry, machine.place(), machine)
+                describe(entry, machine.work_item(), machine)
             )),
             fault => fault.into(),
         })?;

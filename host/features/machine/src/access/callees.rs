@@ -75,7 +75,7 @@ impl Directory for Callees {
             limits: &installed.limits,
             usage: &target.usage,
             databases: &installed.databases,
-            logins: installed.record.logins,
+            host_space: installed.record.host_space,
             database,
             spec: &target.spec,
             key_patterns: &target.key_patterns,

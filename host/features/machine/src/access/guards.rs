@@ -4,19 +4,21 @@
 //! already, so only outsiders lose that command.
 
 use hostd_protocol::cluster_version::VERSION_GUARDS;
-use hostd_protocol::{Policy, Rejection, RejectionCode};
+use hostd_protocol::{Policy, Rejection, RejectionCode, Reply};
 
 use super::policy::is_outsider;
-use crate::sandbox::{Finished, Plugin};
+use crate::plugins::catalogue::Target;
+use crate::sandbox::Plugin;
 
 /// Refuses an outsider's call of a command whose reply is declared with a stored secret.
 #[inline]
 pub(crate) fn check_caller(
-    (plugin, command): (&Plugin, &str),
-    (policy, identity): (&Policy, &str),
+    target: &Target,
+    policy: &Policy,
+    identity: &str,
     cluster_version: u32,
 ) -> Result<(), Rejection> {
-    match plugin.leaks.declared.get(command) {
+    match (target.installed.plugin.leaks.declared).get(&*target.description().name) {
         Some(problem) if cluster_version >= VERSION_GUARDS && is_outsider(policy, identity) => {
             Err(Rejection::new(RejectionCode::Trapped, problem))
         }
@@ -24,17 +26,16 @@ pub(crate) fn check_caller(
     }
 }
 
-/// Fails a call whose route answers with the JSON of a row that has a secret.
+/// Why a call must fail, if its route answers with the JSON of a row that has a secret.
 #[inline]
-pub(crate) fn check_reply(
-    (plugin, command): (&Plugin, &str),
-    finished: &mut Finished,
+pub(crate) fn leak_in(
+    plugin: &Plugin,
+    command: &str,
+    reply: &Reply,
     cluster_version: u32,
-) {
-    if cluster_version >= VERSION_GUARDS
-        && let Ok(Ok(reply)) = &finished.outcome
-        && let Some(problem) = plugin.leaks.in_reply(command, reply)
-    {
-        finished.trap(problem);
+) -> Option<String> {
+    if cluster_version < VERSION_GUARDS {
+        return None;
     }
+    plugin.leaks.in_reply(command, reply).map(Into::into)
 }

@@ -24,7 +24,6 @@ use crate::data::settings;
 use crate::outbox::endpoints;
 use crate::plugins::catalogue::Catalogue;
 use crate::sites;
-use crate::state::State;
 
 /// The length of a list before cluster version 17, and from then on.
 pub(super) const DEPLOYS_MAX: usize = 5;
@@ -169,11 +168,11 @@ impl History {
 
 impl PastDeploy {
     /// Whether each item has another value by now, so that no step of the deploy is left.
-    pub(super) fn is_in_force(&self, state: &State) -> Result<bool, Fault> {
+    pub(super) fn is_in_force(&self, now: &Values<'_>) -> Result<bool, Fault> {
         for (item, before) in &self.values {
             // A user's new secret is set before any migration.
             let is_early = matches!(item, Item::User(_)) && before.is_some();
-            if !is_early && Values::of(state).get(item)? == *before {
+            if !is_early && now.get(item)? == *before {
                 return Ok(false);
             }
         }
@@ -182,14 +181,14 @@ impl PastDeploy {
 
     /// A digest of what the steps of a rollback rely on: the present values of the items, and which applications declare them. It
     /// leaves out the version and the site of the plugin that migrates, which change with its takeover.
-    pub(super) fn fingerprint(&self, state: &State, migrating: &str) -> Result<Digest, Fault> {
-        let (records, mut hasher) = (records(&state.layers)?, blake3::Hasher::new());
+    pub(super) fn fingerprint(&self, now: &Values<'_>, migrating: &str) -> Result<Digest, Fault> {
+        let (records, mut hasher) = (records(now.layers)?, blake3::Hasher::new());
         for item in self.values.keys() {
             if !matches!(item, Item::User(_))
                 && !matches!(item, Item::Plugin(name) | Item::Site(name) if name == migrating)
             {
                 let owners = records.values().filter(|it| it.items.contains(item));
-                hasher.update(&encode(&(Values::of(state).get(item)?, owners.count())));
+                hasher.update(&encode(&(now.get(item)?, owners.count())));
             }
         }
         Ok(*hasher.finalize().as_bytes())
@@ -204,14 +203,6 @@ pub(super) struct Values<'a> {
 }
 
 impl<'a> Values<'a> {
-    pub(super) fn of(state: &'a State) -> Self {
-        Self {
-            layers: &state.layers,
-            catalogue: &state.catalogue,
-            policy: &state.policy,
-        }
-    }
-
     pub(super) fn get(&self, item: &Item) -> Result<Option<Value>, Fault> {
         let record = |plugin| self.catalogue.record(plugin);
         Ok(match item {

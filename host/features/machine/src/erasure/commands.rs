@@ -12,11 +12,11 @@ use crate::time::Moment;
 impl Machine {
     /// Replies nil if another round has overtaken this one.
     pub(crate) fn erase(&mut self, moment: &Moment<'_>, round: &Round) -> Reply {
-        let state = &mut self.state;
-        if round.follows != state.erasure.last.map_or(0, |mark| mark.index) {
+        let state = &mut self.kernel.state;
+        if round.follows != self.features.erasure.last.map_or(0, |mark| mark.index) {
             return Reply::Nil;
         }
-        let rounds = Arc::make_mut(&mut state.erasure);
+        let rounds = Arc::make_mut(&mut self.features.erasure);
         if rounds.last.is_some() {
             (state.sessions).erase(rounds.steady, round.waited_ns, &state.limits);
         }

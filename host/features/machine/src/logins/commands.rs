@@ -2,13 +2,14 @@
 
 use hostd_protocol::cluster_version::VERSION_ACCOUNT_CHANGES;
 use hostd_protocol::logins::UserLogins;
-use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, Revision};
-use hostd_store::Writes;
+use hostd_protocol::{Claims, Outcome, Rejection, RejectionCode, Reply, Revision};
+use hostd_store::{Layers, Writes};
 
-use super::Logins;
+use super::{Logins, issuers};
 use crate::Fault;
+use crate::kernel::Ran;
 use crate::machine::Machine;
-use crate::plugins::catalogue::Installed;
+use crate::plugins::catalogue::{Installed, Target};
 use crate::time::Moment;
 
 impl Machine {
@@ -17,18 +18,18 @@ impl Machine {
         moment: &Moment<'_>,
         asked: &UserLogins,
     ) -> Result<Outcome, Fault> {
-        let Some(logins) = self.state.catalogue.logins_of(&asked.plugin) else {
+        let Some(logins) = issuers::named(&self.kernel.state.catalogue, &asked.plugin) else {
             let message = "no plugin with this name logs users in; see `hostctl plugin list`";
             return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
         };
         let mut writes = Writes::new();
         let count = logins.end_all(
-            &self.state.layers,
+            &self.kernel.state.layers,
             &mut writes,
             (&asked.user, None),
             moment.now,
         )?;
-        self.state.write(writes, moment.revision)?;
+        self.write(writes, moment.revision)?;
         Ok(Ok(Reply::Integer(count.into())))
     }
 
@@ -44,7 +45,7 @@ impl Machine {
             .iter()
             .filter(|_| self.cluster_version() >= VERSION_ACCOUNT_CHANGES)
         {
-            let Some(logins) = installed.record.logins else {
+            let Some(logins) = Logins::of(installed) else {
                 continue;
             };
             let schema = installed.plugin.schema();
@@ -52,7 +53,7 @@ impl Machine {
                 if let Some((table, _)) =
                     installed.own_key(key).and_then(|it| schema.table_of(it.1))
                     && schema.has_hash(table)
-                    && let Some(old) = self.state.layers.get(key)?
+                    && let Some(old) = self.kernel.state.layers.get(key)?
                 {
                     let identity =
                         |row| (schema.hash_in(table, row), schema.user_names(table, row));
@@ -74,22 +75,44 @@ impl Machine {
     ) -> Result<(), Fault> {
         let mut writes = Writes::new();
         for (logins, user) in users {
-            logins.end_all(&self.state.layers, &mut writes, (user, None), moment.now)?;
+            logins.end_all(
+                &self.kernel.state.layers,
+                &mut writes,
+                (user, None),
+                moment.now,
+            )?;
         }
         if writes.is_empty() {
             return Ok(());
         }
-        self.state.write(writes, moment.revision)
+        self.write(writes, moment.revision)
     }
 
     /// Removes some expired logins of each plugin.
     pub(crate) fn sweep_logins(&mut self, revision: Revision) -> Result<(), Fault> {
-        let state = &mut self.state;
-        let all: Vec<_> = state.catalogue.logins().map(|(_, logins)| logins).collect();
+        let all: Vec<_> = issuers::all(&self.kernel.state.catalogue)
+            .map(|it| it.1)
+            .collect();
         for logins in all {
-            let writes = logins.sweep(&state.layers, state.system.running.time)?;
-            state.write(writes, revision)?;
+            let writes = logins.sweep(&self.kernel.state.layers, self.time())?;
+            self.write(writes, revision)?;
         }
         Ok(())
     }
+}
+
+/// Ends the caller's login if the answer replaces or clears the cookie, because no logout could reach it later.
+pub(crate) fn end_replaced(
+    layers: &Layers,
+    target: &Target,
+    claims: Option<&Claims>,
+    ran: &mut Ran,
+) -> Result<(), Fault> {
+    if let Some((logins, id)) = Logins::of(&target.installed).zip(Claims::login_of(claims))
+        && let Ok(reply) = &ran.outcome
+        && (target.spec.schema()).sets_cookie(target.spec.declared(), reply)
+    {
+        logins.end(layers, &mut ran.writes, id)?;
+    }
+    Ok(())
 }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use hostd_protocol::logins::{TOKEN_PREFIX, issuer_and_user};
+use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{Rejection, hex};
 use hostd_schema::Schema;
 use hostd_store::{Writes, space_prefix};
 
 use super::{Logins, Stored, id_of};
 use crate::Fault;
+use crate::sandbox::RunCheck;
 use crate::sandbox::errors::trapped;
 use crate::sandbox::host::{HostState, Interface, Scope, Store, Task, charge, charge_bytes};
 
@@ -44,6 +46,21 @@ pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
         charge(&mut store, user.as_ref().map_or(0, String::len))?;
         Ok((user,))
     })
+}
+
+/// Checks that a plugin can be an issuer, and completes its routes.
+pub(crate) fn declare(schema: &mut Schema, databases: u32) -> Result<Option<RunCheck>, String> {
+    if !is_provider_name(&schema.name) {
+        return Err(format!(
+            "a plugin that logs users in is an issuer, so its name must have at most {PROVIDER_BYTES_MAX} characters and no `_`; rename it"
+        ));
+    }
+    schema.declare_logins()?;
+    // Logins belong to the plugin and rows to a database, so the user 1 of one database would be the user 1 of all others.
+    if databases > 1 {
+        return Err("a plugin with logins must have one database, or a login would count in all of them; remove `databases`".into());
+    }
+    Ok(schema.has_passwords().then_some(check_logged_out))
 }
 
 fn log_in(
@@ -86,7 +103,7 @@ fn log_out_all(
 ) -> wasmtime::Result<(u32,)> {
     charge(&mut store, user.len())?;
     check_user(&user)?;
-    store.data_mut().scope.has_logged_user_out = true;
+    store.data_mut().scope.waives_check = true;
     let (logins, task, writes) = changeable(&mut store.data_mut().scope)?;
     let count = logins.of_user(&task.layers, writes, &user)?.len();
     charge_bytes(&mut store, count * LOGIN_FUEL)?;
@@ -99,11 +116,11 @@ fn log_out_all(
 }
 
 /// Reports a command that has changed or removed a password's hash, and has ended the logins of no user. Cascades have run by now.
-pub(crate) fn check_logged_out(
+fn check_logged_out(
     HostState { scope, layouts, .. }: &mut HostState,
     schema: &Schema,
 ) -> Result<Result<(), Rejection>, Fault> {
-    let is_checked = |task: &&Task| !task.migrating && !scope.has_logged_user_out;
+    let is_checked = |task: &&Task| !task.migrating && !scope.waives_check;
     let Some(task) = scope.task.as_deref().filter(is_checked) else {
         return Ok(Ok(()));
     };
@@ -135,7 +152,7 @@ pub(crate) fn check_logged_out(
 
 fn changeable(scope: &mut Scope) -> wasmtime::Result<(Logins, &mut Task, &mut Writes)> {
     let (task, writes) = scope.writable()?;
-    match task.logins {
+    match task.host_space.map(Logins) {
         Some(logins) if !task.migrating => Ok((logins, task, writes)),
         _ => Err(trapped("the plugin tried to change a login while its state is migrated").into()),
     }

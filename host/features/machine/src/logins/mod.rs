@@ -1,9 +1,9 @@
 //! The logins that plugins make for their users. Those of one plugin have a key space of their own, so they are counted and deleted as
 //! its data are. No plugin, watcher or export can name that key space.
 //!
-//! Except for `commands`, `reads` and `imports`, it must not know: plugins, access rules, how a token reaches a node.
+//! It must not know: access rules, how a token reaches a node.
 
-mod commands;
+pub(crate) mod commands;
 pub(crate) mod imports;
 pub(crate) mod issuers;
 pub(crate) mod reads;
@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
+use crate::plugins::catalogue::Installed;
 
 /// Logins of one user. This and the next constants are fixed by the cluster version.
 const PER_USER_MAX: usize = 32;
@@ -52,7 +53,7 @@ struct Stored {
 }
 
 /// The logins of one plugin, by the number of their key space.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Logins(pub(crate) u32);
 
 /// The rejection of a call whose login has ended. A node answers it as `unauthenticated`.
@@ -95,6 +96,12 @@ pub(crate) fn described(row: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Logins {
+    /// Those of a plugin, if it logs users in. They are in its host space.
+    #[inline]
+    pub(crate) fn of(installed: &Installed) -> Option<Self> {
+        installed.record.host_space.map(Self)
+    }
+
     /// The id of the login that has this stored key.
     pub(crate) fn id_in(self, key: &[u8]) -> Option<&[u8]> {
         key.strip_prefix(&*self.key(Row::Login, &[]))

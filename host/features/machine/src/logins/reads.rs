@@ -7,6 +7,7 @@ use hostd_store::{Writes, decode};
 
 use super::{Logins, Row, SHARDS, Stored, id_of};
 use crate::Fault;
+use crate::logins::issuers;
 use crate::plugins::catalogue::Catalogue;
 use hostd_store::Layers;
 
@@ -62,10 +63,20 @@ pub struct LoginsReader<'a> {
 }
 
 impl LoginsReader<'_> {
+    /// Whether any plugin logs users in.
+    pub fn has_issuer(&self) -> bool {
+        issuers::any(self.catalogue)
+    }
+
+    /// Whether the plugin with this name logs users in.
+    pub fn is_issuer(&self, plugin: &str) -> bool {
+        issuers::named(self.catalogue, plugin).is_some()
+    }
+
     /// The login of a token, unless it is unknown, has ended, or is expired at `now`.
     pub fn find(&self, token: &str, now: TimeNs) -> Result<Option<Login>, Fault> {
         let id = id_of(self.layers, token)?;
-        for (plugin, logins) in self.catalogue.logins() {
+        for (plugin, logins) in issuers::all(self.catalogue) {
             if let Some(stored) = logins.find(self.layers, &id, now.max(self.time))? {
                 return Ok(Some(Login::new(plugin, &id, &stored)));
             }
@@ -75,13 +86,19 @@ impl LoginsReader<'_> {
 
     /// Whether a caller's claims name a login that has ended, or is expired at `now`.
     pub fn has_ended(&self, caller: (&str, Option<&Claims>), now: TimeNs) -> Result<bool, Fault> {
-        (self.catalogue).has_login_ended(self.layers, caller, now.max(self.time))
+        issuers::has_login_ended(
+            self.catalogue,
+            self.layers,
+            caller.0,
+            caller.1,
+            now.max(self.time),
+        )
     }
 
     /// See [`LoginGenerations`].
     pub fn generations(&self) -> Result<LoginGenerations, Fault> {
         let mut generations: LoginGenerations = [0; SHARDS];
-        for (_, logins) in self.catalogue.logins() {
+        for (_, logins) in issuers::all(self.catalogue) {
             let counts = logins.ended(self.layers, &Writes::new())?;
             for (generation, count) in generations.iter_mut().zip(counts) {
                 let own = ((u64::from(logins.0) + 1) << 32) + u64::from(count);

@@ -1,32 +1,25 @@
 //! Applies the log: an entry, then each command of its batch. The state changes only from here.
 //!
-//! `apply` → `apply_batch` → `apply_command`. A call of a plugin goes on in `call`; the other commands change the
-//! cluster itself.
+//! `apply` → `apply_batch` → `apply_command` → `dispatch`. A call of a plugin goes on in `call`.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::{
-    VERSION_CHANGES, VERSION_CLIENT_RULES, VERSION_DATES, VERSION_FIRST_ATTEMPTS,
-    VERSION_SKIPPED_SESSIONS,
+    VERSION_CHANGES, VERSION_CLIENT_RULES, VERSION_FIRST_ATTEMPTS,
 };
-use hostd_protocol::entry::CheckpointDigest;
-use hostd_protocol::operation::{
-    CERTIFICATES, EXACT_RULES, Feature, ISSUERS, Right, TYPED_CALLERS,
-};
+use hostd_protocol::operation::{Feature, Right, TYPED_CALLERS};
 use hostd_protocol::{
-    Batch, Command, EngineIdentity, Entry, Limits, Outcome, Policy, PolicyChange, Rejection,
-    RejectionCode, Reply, Revision, TimeNs,
+    Batch, Command, EngineIdentity, Entry, Once, Outcome, Rejection, RejectionCode, Reply,
 };
 
-use super::call::{BATCH_REPLY_BYTES_MAX, Call};
+use super::call::Call;
 use super::{Applied, Input, Machine, transaction};
 use crate::access::policy::{self, Action};
 use crate::access::tokens;
-use crate::sandbox::{Engine, Event};
-use crate::state::system::{Bootstrap, System};
+use crate::sandbox::Event;
 use crate::time::Moment;
-use crate::{Fault, Position};
+use crate::{Fault, Position, sites};
 
 /// Limit for replaced values that views keep. Over it, no mid-batch snapshot is taken: each append to a
 /// large value writes the whole value again.
@@ -40,28 +33,12 @@ impl Machine {
     ///
     /// # Errors
     /// A [`Fault`] is this node's own; the machine must not be used afterwards.
-    #[hostd_planted::site("apply-twice", "keep-guest-memory")]
     pub fn apply(&mut self, position: Position, input: Input<'_>) -> Result<Applied, Fault> {
-        self.cursor.begin_entry(position.index);
-        // A cluster's log starts at 0 or 1, depending on the consensus.
-        let follows = match self.state.position {
-            Some(last) => position.index == last.index + 1,
-            None => position.index <= 1,
-        };
-        if !follows {
-            return Err(Fault::Misuse(format!(
-                "entry {} applied after {:?}",
-                position.index, self.state.position
-            )));
-        }
+        self.kernel.begin_entry(position)?;
         let mut applied = Applied::default();
         match input {
             Input::Blank => {}
-            Input::Membership(bytes) => {
-                let (layers, revision) =
-                    (&mut self.state.layers, Revision::start_of(position.index));
-                self.state.system.set_membership(bytes, layers, revision);
-            }
+            Input::Membership(members) => self.kernel.set_membership(position, members),
             Input::Entry(Entry::Batch(batch)) => {
                 self.apply_batch(position, &batch, 0..batch.commands.len(), &[], &mut applied)?;
             }
@@ -75,20 +52,14 @@ impl Machine {
                 )?;
             }
             Input::Entry(Entry::Checkpoint { time, previous }) => {
-                self.state.advance(time);
                 if let (Some(kept), Some(previous)) = (&self.kept_changes, previous) {
                     kept.agree(previous);
                 }
-                applied.diverged = self.differs(previous.as_ref());
-                if self.engine.drops_instances {
-                    self.instances.clear();
-                }
+                applied.diverged = self.kernel.begin_checkpoint(time, previous.as_ref());
                 applied.flush = Some(self.freeze(position)?);
             }
         }
-        self.state.position = Some(position);
-        self.state.settle_timers()?;
-        self.state.track_sizes();
+        self.kernel.end_entry(position)?;
         Ok(applied)
     }
 
@@ -101,42 +72,33 @@ impl Machine {
         mut snapshot_after: &[u32],
         applied: &mut Applied,
     ) -> Result<(), Fault> {
-        if part.start == 0 {
-            self.batch_reply_bytes = 0;
-            self.turns.clear();
-        }
         applied.outcomes.reserve(part.len());
         applied.fuel.reserve(part.len());
         let mut offset = part.start as u32;
         let mut commands = batch.commands[part].iter();
         // The plugins as watchers know them.
-        let mut plugins = Arc::clone(&self.state.catalogue);
+        let mut plugins = Arc::clone(&self.kernel.state.catalogue);
         // The number of calls left of a transaction that did not begin, and of one that did.
         let (mut calls_to_skip, mut calls_to_run) = (0, 0);
         while let Some(command) = commands.next() {
             if (offset as usize).is_multiple_of(FETCHED_TOGETHER) && commands.len() > 0 {
                 self.fetch_rows(commands.as_slice());
             }
-            let moment = Moment {
-                revision: Revision {
-                    index: position.index,
-                    position: offset,
-                },
-                now: self.state.advance(batch.time + u64::from(offset)),
-                seed: &batch.seed,
-            };
-            self.cursor.begin_command(moment.revision, batch);
+            let moment = self.kernel.begin_command(position.index, batch, offset);
             if !matches!(command, Command::Erase(_)) {
-                let state = &mut self.state;
-                (state.erasure).note_write(&mut state.layers, moment.revision, moment.now);
+                (self.features.erasure).note_write(
+                    &mut self.kernel.state.layers,
+                    moment.revision,
+                    moment.now,
+                );
             }
-            let fuel_before = self.state.system.running.fuel;
+            let fuel_before = self.kernel.fuel();
             let outcome = if calls_to_skip > 0 {
                 calls_to_skip -= 1;
                 transaction::not_begun()
             } else {
                 if calls_to_run == 0 {
-                    self.transaction_fuel = None;
+                    self.kernel.set_transaction_fuel(None);
                 } else {
                     calls_to_run -= 1;
                 }
@@ -155,28 +117,27 @@ impl Machine {
                 }
                 outcome
             };
-            if !Arc::ptr_eq(&plugins, &self.state.catalogue) {
+            if !Arc::ptr_eq(&plugins, &self.kernel.state.catalogue) {
                 self.review_deploys(&moment, &plugins, &mut applied.events)?;
-                let before = std::mem::replace(&mut plugins, Arc::clone(&self.state.catalogue));
+                let before =
+                    std::mem::replace(&mut plugins, Arc::clone(&self.kernel.state.catalogue));
                 self.bulk(&moment).review_kept(&before)?;
                 if self.collector.note_plugins(&before, &plugins) {
-                    self.state.system.removals.note_all(position.index);
+                    self.kernel.state.system.removals.note_all(position.index);
                 }
-                if self.is_replay {
+                if self.kernel.observer.is_replay {
                     applied.switches.push((offset, Arc::new(self.view())));
                 }
             }
             self.collector.end_command(moment.revision);
-            self.batch_reply_bytes += outcome.as_ref().map_or(0, Reply::size_bytes);
+            self.kernel.end_command(&outcome);
             applied.outcomes.push(outcome);
-            applied
-                .fuel
-                .push(self.state.system.running.fuel - fuel_before);
+            applied.fuel.push(self.kernel.fuel() - fuel_before);
             offset += 1;
             if let [after, rest @ ..] = snapshot_after
                 && *after == offset
             {
-                let fits = self.state.layers.kept_bytes() < KEPT_BYTES_MAX;
+                let fits = self.kernel.state.layers.kept_bytes() < KEPT_BYTES_MAX;
                 if fits {
                     applied.views.push(Arc::new(self.view()));
                 }
@@ -202,6 +163,29 @@ impl Machine {
             return Ok(Err(rejection));
         }
         self.count_change(moment, command)?;
+        let outcome = self.dispatch(moment, command, following, events)?;
+        self.follow_versions(moment)?;
+        Ok(outcome)
+    }
+
+    /// Lets the sites follow what a command has done to the versions of plugins.
+    #[inline]
+    pub(crate) fn follow_versions(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+        let state = &mut self.kernel.state;
+        for (plugin, change) in state.version_changes.drain(..) {
+            sites::follow(&mut state.layers, moment, &plugin, change)?;
+        }
+        Ok(())
+    }
+
+    /// Hands a command to the kernel or to its feature.
+    fn dispatch(
+        &mut self,
+        moment: &Moment<'_>,
+        command: &Command,
+        following: &[Command],
+        events: &mut Vec<Event>,
+    ) -> Result<Outcome, Fault> {
         match command {
             Command::Call {
                 principal,
@@ -211,16 +195,21 @@ impl Machine {
                 once,
             } => {
                 let passwords = principal.passwords();
-                let (principal, claims) = policy::caller_of(&self.state.policy, principal);
+                let (principal, claims) = policy::caller_of(&self.features.policy, principal);
                 let call = Call {
                     passwords,
                     principal,
                     claims: claims.as_deref(),
                     plugin: plugin.as_deref(),
                     command,
-                    arguments: arguments.into(),
+                    arguments,
                 };
-                self.call(moment, call, once.as_ref(), events)
+                match once {
+                    Some(Once::Key(key)) if policy::is_delivery(call.principal, call.claims) => {
+                        self.deliver(moment, &call, key, events)
+                    }
+                    _ => self.call(moment, &call, once.as_ref(), events),
+                }
             }
             Command::Transaction {
                 principal,
@@ -228,57 +217,76 @@ impl Machine {
                 seen,
             } => {
                 let seen: Vec<_> = seen.iter().cloned().map(|key| (0, key)).collect();
-                self.begin_transaction(moment, (principal, *calls, &seen), following, events)
+                self.begin_transaction(moment, principal, *calls, &seen, following, events)
             }
             Command::TransactionOfDatabases {
                 principal,
                 calls,
                 seen,
-            } => self.begin_transaction(moment, (principal, *calls, seen), following, events),
+            } => self.begin_transaction(moment, principal, *calls, seen, following, events),
             Command::Wake => self.wake(moment, events),
-            Command::OpenSession { principal } => Ok(self.open_session(moment, principal)),
+            Command::OpenSession { principal } => {
+                let admitted = self.judge(principal, Action::Enter);
+                Ok(admitted.map(|()| self.kernel.open_session(moment, principal)))
+            }
             Command::CloseSession { principal, session } => {
-                self.state.sessions.close(*session, principal);
+                self.kernel.state.sessions.close(*session, principal);
                 Ok(Ok(Reply::Ok))
             }
             Command::Bootstrap {
                 cluster,
                 engine,
                 limits,
-            } => self.bootstrap(moment, cluster.clone(), engine.clone(), limits.clone()),
+            } => {
+                let outcome = (self.kernel).bootstrap(
+                    moment,
+                    cluster.clone(),
+                    engine.clone(),
+                    limits.clone(),
+                )?;
+                self.features.follow_cluster_version(&self.kernel.state);
+                Ok(outcome)
+            }
             Command::Engine { engine } => self.change_engine(moment, engine.clone()),
             Command::Install {
                 principal,
                 component,
-            } => self.install_at_once(moment, principal.clone(), component),
+            } => self
+                .kernel
+                .install_at_once(moment, principal.clone(), component),
             Command::Plugin { principal, change } => {
-                self.change_plugins(moment, principal.clone(), change.clone())
+                self.kernel
+                    .change_plugins(moment, principal.clone(), change.clone())
             }
             Command::Migration { principal, change } => {
-                self.change_migration(moment, principal.clone(), change.clone())
+                self.kernel
+                    .change_migration(moment, principal.clone(), change.clone())
             }
             Command::Rows { principal, write } => self.write_rows(moment, principal, write),
             Command::Bulk { principal, change } => self.change_bulk(moment, principal, change),
-            Command::Zones { principal, data } => {
-                self.schedules(moment).set_zones(data, principal.is_some())
-            }
+            Command::Zones { principal, data } => self
+                .kernel
+                .schedules(moment)
+                .set_zones(data, principal.is_some()),
             Command::Settings { principal, change } => {
                 self.settings(moment).change_settings(principal, change)
             }
-            Command::MigrationVerdict(verdict) => self.migrator(moment).apply_verdict(verdict),
-            Command::Work => self.work(moment),
+            Command::MigrationVerdict(verdict) => {
+                self.kernel.migrator(moment).apply_verdict(verdict)
+            }
+            Command::Work => self.kernel.work(moment).map(|()| Ok(Reply::Ok)),
             Command::Erase(round) => Ok(Ok(self.erase(moment, round))),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, principal, change.clone()))
             }
             Command::Token { principal, change } => {
                 let version = self.cluster_version();
-                let (layers, policy) = (&mut self.state.layers, &self.state.policy);
+                let (layers, policy) = (&mut self.kernel.state.layers, &self.features.policy);
                 tokens::change(layers, policy, version, moment, principal, change.clone())
             }
             Command::Timers { principal, change } => {
                 match self.judge(principal, Action::Administer) {
-                    Ok(()) => self.failed_timers(moment).change_timers(change),
+                    Ok(()) => self.kernel.failed_timers(moment).change_timers(change),
                     Err(rejection) => Ok(Err(rejection)),
                 }
             }
@@ -297,7 +305,7 @@ impl Machine {
             Command::Site { change, .. } => self.change_sites(moment, change),
             Command::Skip { .. } => Ok(Ok(Reply::Ok)),
             Command::Dates { correction } => {
-                self.correct_dates(moment, *correction)?;
+                self.kernel.correct_dates(moment, *correction)?;
                 Ok(Ok(Reply::Ok))
             }
         }
@@ -331,7 +339,7 @@ impl Machine {
 
     pub(crate) fn judge(&self, principal: &str, action: Action<'_>) -> Result<(), Rejection> {
         policy::judge(
-            &self.state.policy,
+            &self.features.policy,
             self.cluster_version(),
             principal,
             action,
@@ -346,154 +354,27 @@ impl Machine {
         Err(Rejection::new(RejectionCode::InvalidArgument, message))
     }
 
-    fn open_session(&mut self, moment: &Moment<'_>, principal: &str) -> Outcome {
-        self.judge(principal, Action::Enter)?;
-        let mut last = self.state.system.running.next_session;
-        if self.cluster_version() >= VERSION_SKIPPED_SESSIONS {
-            // After a restore, clients still have sessions that were opened after the snapshot. If a new session had the
-            // same number, they would get its replies, and their writes would not run.
-            let index = moment.revision.index;
-            last = last.max(index - index % Position::SKIPPED_BY_RESTORE);
-        }
-        let number = last + 1;
-        self.state.system.running.next_session = number;
-        let steady = self.state.system.running.steady;
-        self.state
-            .sessions
-            .open(number, principal, steady, &self.state.limits);
-        Ok(Reply::Integer(number as i64))
-    }
-
-    /// Fixes what every replica must agree on. Only the first bootstrap counts: two nodes may have tried to bootstrap the
-    /// cluster at the same time.
-    fn bootstrap(
-        &mut self,
-        moment: &Moment<'_>,
-        cluster: String,
-        engine: EngineIdentity,
-        limits: Limits,
-    ) -> Result<Outcome, Fault> {
-        if self.state.system.bootstrap.is_some() {
-            return Ok(Ok(Reply::Ok));
-        }
-        self.engine.check_supported(&engine)?;
-        Engine::check_limits(&limits)?;
-        let bootstrap = Bootstrap {
-            cluster,
-            engine,
-            limits: limits.clone(),
-            time: moment.now,
-        };
-        let layers = &mut self.state.layers;
-        self.state
-            .system
-            .bootstrap(bootstrap, layers, moment.revision);
-        self.state.limits = Arc::new(limits);
-        self.state.follow_cluster_version();
-        Ok(Ok(Reply::Ok))
-    }
-
     /// Raises the cluster version. Two leaders may have asked for it.
     fn change_engine(
         &mut self,
         moment: &Moment<'_>,
         engine: EngineIdentity,
     ) -> Result<Outcome, Fault> {
-        let newer = self
-            .state
-            .system
-            .engine()
-            .is_some_and(|runs| engine.rules > runs.rules);
-        if newer {
-            self.engine.check_supported(&engine)?;
-            self.instances.clear();
-            let gained = self.cluster_version() + 1..=engine.rules;
-            if gained.contains(&VERSION_FIRST_ATTEMPTS) {
-                self.begin_logging_attempts(moment)?;
-            }
-            if gained.contains(&VERSION_CHANGES) {
-                self.number_deploys(moment)?;
-            }
-            if gained.contains(&VERSION_CLIENT_RULES) {
-                let mut policy = Policy::clone(&self.state.policy);
-                policy::keep_rights(&mut policy, self.date(moment));
-                self.set_policy(moment, policy);
-            }
-            let layers = &mut self.state.layers;
-            self.state
-                .system
-                .set_engine(engine, layers, moment.revision);
-            self.state.follow_cluster_version();
-            self.plugins(moment).add_all_databases();
+        let gained = self.kernel.gained_versions(&engine)?;
+        if gained.contains(&VERSION_FIRST_ATTEMPTS) {
+            self.begin_logging_attempts(moment)?;
+        }
+        if gained.contains(&VERSION_CHANGES) {
+            self.number_deploys(moment)?;
+        }
+        if gained.contains(&VERSION_CLIENT_RULES) {
+            self.keep_rights(moment);
+        }
+        if !gained.is_empty() {
+            self.kernel.raise_cluster_version(moment, engine);
+            self.features.follow_cluster_version(&self.kernel.state);
         }
         Ok(Ok(Reply::Ok))
-    }
-
-    fn change_policy(
-        &mut self,
-        moment: &Moment<'_>,
-        principal: &str,
-        change: PolicyChange,
-    ) -> Outcome {
-        if change.is_about_certificates() {
-            self.require(CERTIFICATES)?;
-        }
-        if change.has_exact_rules() {
-            self.require(EXACT_RULES)?;
-        }
-        let is_issuer = matches!(change, PolicyChange::AddIssuer { .. });
-        if is_issuer {
-            self.require(ISSUERS)?;
-        }
-        // No client can have the empty name.
-        if !(is_issuer && principal.is_empty()) {
-            self.judge(principal, Action::Administer)?;
-        }
-        if let PolicyChange::PutUser { name, .. } = &change {
-            policy::check_not_reserved(name, self.cluster_version())?;
-        }
-        let (mut policy, date) = (Policy::clone(&self.state.policy), self.date(moment));
-        let changed = policy::change(&mut policy, self.cluster_version(), principal, change, date)?;
-        self.set_policy(moment, policy);
-        let lines = changed.iter().map(|line| Reply::Text(line.to_string()));
-        Ok(Reply::Array(lines.collect()))
-    }
-
-    fn set_policy(&mut self, moment: &Moment<'_>, policy: Policy) {
-        let before = Arc::clone(&self.state.policy);
-        if policy != *before {
-            System::set_policy(&policy, &before, &mut self.state.layers, moment.revision);
-            self.state.policy = Arc::new(policy);
-        }
-    }
-
-    /// The date of an entry, to compare with those of certificates.
-    fn date(&self, moment: &Moment<'_>) -> TimeNs {
-        let correction = self.state.system.dates.correction_at(moment.now);
-        moment.now.saturating_add_signed(correction)
-    }
-
-    fn correct_dates(&mut self, moment: &Moment<'_>, correction: i64) -> Result<(), Fault> {
-        if self.cluster_version() >= VERSION_DATES {
-            let mut dates = self.state.system.dates;
-            let by = dates.correction().abs_diff(correction);
-            dates.correct(correction, moment.now);
-            let (layers, revision) = (&mut self.state.layers, moment.revision);
-            self.state.system.set_dates(dates, layers, revision);
-            self.schedules(moment).follow_dates(by)?;
-        }
-        Ok(())
-    }
-
-    /// Whether the leader's state at this node's last durable checkpoint differs.
-    fn differs(&self, previous: Option<&CheckpointDigest>) -> bool {
-        let durable = self.durable();
-        previous.is_some_and(|previous| {
-            durable
-                .position
-                .is_some_and(|position| position.index == previous.index)
-                && durable.digest != previous.digest
-        })
     }
 
     /// Brings the rows that the next commands probably need into the processor's cache.
@@ -508,13 +389,9 @@ impl Machine {
             } => Some(((plugin.as_deref(), command.as_str()), &arguments[..])),
             _ => None,
         });
-        self.state
+        self.kernel
+            .state
             .layers
-            .prefetch(self.state.catalogue.likely_rows(calls));
-    }
-
-    /// Whether the replies of the running batch leave a transaction less than half of what they may have.
-    pub(super) fn has_large_replies(&self) -> bool {
-        self.batch_reply_bytes > BATCH_REPLY_BYTES_MAX / 2
+            .prefetch(self.kernel.state.catalogue.likely_rows(calls));
     }
 }

@@ -1,65 +1,32 @@
-//! Hands the state to the disk at checkpoints, and takes it from there or from a snapshot.
+//! Adds the features' part to checkpoints and snapshots, and to the state of a new cluster.
 
 use std::sync::Arc;
 
 use hostd_protocol::Revision;
-use hostd_protocol::cluster_version::VERSION_BACKUP;
-use hostd_store::{
-    Checkpoint, FlushJob, Flushed, Frozen, InstallError, Layers, SnapshotReader, Table,
-};
+use hostd_store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader};
 
-use super::{Durable, Machine};
+use super::Machine;
+use crate::features::Features;
+use crate::kernel::Savepoint;
+use crate::logins::{begin_epoch, issuers};
 use crate::outbox::endpoints::Pauses;
 use crate::plugins::catalogue::Catalogue;
-use crate::state::State;
-use crate::state::system::{Bootstrap, PARENT};
 use crate::webhooks::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::{Fault, Position};
 
-/// A state between two checkpoints, to which [`Machine::return_to`] goes back.
-#[doc(hidden)]
-pub struct Savepoint {
-    rows: Layers,
-    position: Option<Position>,
-    plugins: Arc<Catalogue>,
-}
-
-impl Durable {
-    pub(crate) fn new(checkpoint: &Checkpoint, membership: Option<Vec<u8>>) -> Self {
-        Self {
-            position: checkpoint.position,
-            membership,
-            digest: checkpoint.digest,
-        }
-    }
-}
-
 impl Machine {
-    /// Freezes the state as it is after the entry at `position` and hands out its write to disk.
+    /// Removes what has expired, and freezes the state as it is after the entry at `position`.
     pub(super) fn freeze(&mut self, position: Position) -> Result<FlushJob, Fault> {
-        if self.state.layers.frozen.is_some() {
-            return Err(Fault::Misuse(
-                "a checkpoint before the previous one is on disk".into(),
-            ));
-        }
         let revision = Revision::start_of(position.index);
         self.sweep_logins(revision)?;
-        let state = &mut self.state;
-        let steady = state.system.running.steady;
-        state.sessions.sweep(steady, &state.limits);
-        state.sessions.save(&mut state.layers, revision)?;
-        let now = state.system.running.time;
+        let (now, state) = (self.time(), &mut self.kernel.state);
         deliveries::sweep(&mut state.layers, now, SWEPT_BY_CHECKPOINT, revision)?;
-        state.system.save(&mut state.layers, revision);
-        let follows = state.checkpoint.replace(position.index).unwrap_or(0);
-        let cut = state.erasure.cut_at(position.index);
+        let cut = self.features.erasure.cut_at(position.index);
         let erased = cut.map_or(0, |cut| cut.entries.index + 1);
+        let follows = state.checkpoint.unwrap_or(0);
         let past = self.collector.save(follows, position.index, erased);
-        self.frozen_membership.clone_from(&state.system.membership);
-        let layers = &mut state.layers;
-        let mut job = FlushJob::new(&self.store, layers, position, past);
-        let kept = self.kept_changes.clone();
-        job.keep = kept.map(|kept| (kept, state.system.running.time));
+        let mut job = self.kernel.freeze(position, past)?;
+        job.keep = self.kept_changes.clone().map(|kept| (kept, now));
         Ok(job)
     }
 
@@ -67,7 +34,7 @@ impl Machine {
     pub fn save(&mut self) -> Result<(), Fault> {
         if let Some(position) = self
             .position()
-            .filter(|it| Some(*it) != self.durable.position)
+            .filter(|it| Some(*it) != self.durable().position)
         {
             let flushed = self.freeze(position)?.run()?;
             self.flushed(flushed);
@@ -75,52 +42,28 @@ impl Machine {
         Ok(())
     }
 
-    /// Forgets the entries since the last checkpoint, which has these plugins. The fuzzer has no time for a restart.
+    /// Forgets the entries since the last checkpoint, which has these plugins.
     #[doc(hidden)]
     pub fn rewind(&mut self, plugins: &Arc<Catalogue>) -> Result<(), Fault> {
-        let (rows, checkpoint) = self.store.retained.newest();
-        self.reload(Layers::new(rows), checkpoint.position, plugins)
+        self.kernel.rewind(plugins)?;
+        self.reload()
     }
 
-    /// Keeps the present state in memory, so that the fuzzer need not replay the entries that lead to it.
+    /// Keeps the present state in memory.
     #[doc(hidden)]
     pub fn savepoint(&mut self) -> Result<Savepoint, Fault> {
-        let state = &mut self.state;
-        let revision = Revision::start_of(state.position.map_or(0, |it| it.index));
-        state.sessions.save(&mut state.layers, revision)?;
-        state.system.save(&mut state.layers, revision);
-        Ok(Savepoint {
-            rows: state.layers.copy(),
-            position: state.position,
-            plugins: Arc::clone(&state.catalogue),
-        })
+        self.kernel.savepoint()
     }
 
     /// Forgets the entries since a savepoint. No checkpoint may have been written since.
     #[doc(hidden)]
     pub fn return_to(&mut self, savepoint: &Savepoint) -> Result<(), Fault> {
-        self.reload(
-            savepoint.rows.copy(),
-            savepoint.position,
-            &savepoint.plugins,
-        )
+        self.kernel.return_to(savepoint)?;
+        self.reload()
     }
 
-    fn reload(
-        &mut self,
-        rows: Layers,
-        position: Option<Position>,
-        plugins: &Arc<Catalogue>,
-    ) -> Result<(), Fault> {
-        let (_, checkpoint) = self.store.retained.newest();
-        let keeps_memory = (plugins.installed()).any(|it| it.plugin.keeps_memory(u32::MAX));
-        if keeps_memory || !Arc::ptr_eq(plugins, &self.state.catalogue) {
-            self.instances.clear();
-        }
-        // They have the instances for queries.
-        let plugins = (!keeps_memory).then(|| Arc::clone(plugins));
-        self.state = State::load_with(&self.engine, rows, &checkpoint, plugins)?;
-        self.state.position = position;
+    fn reload(&mut self) -> Result<(), Fault> {
+        self.features = Features::load(&self.kernel.state)?;
         self.publish();
         Ok(())
     }
@@ -128,32 +71,16 @@ impl Machine {
     /// Notes that a checkpoint is on disk, and returns the memory that was frozen for it. The last view that uses it
     /// releases it, so publish before you drop it.
     pub fn flushed(&mut self, flushed: Flushed) -> Frozen {
-        let Flushed { checkpoint, base } = flushed;
-        let layers = &mut self.state.layers;
-        layers.base = base;
-        let frozen = Frozen(layers.frozen.take());
-        self.durable = Durable::new(&checkpoint, self.frozen_membership.take());
-        frozen
+        self.kernel.flushed(flushed)
     }
 
     /// A snapshot of the last durable checkpoint; `None` before the first.
     pub fn snapshot(&self) -> Result<Option<SnapshotReader>, Fault> {
-        let Some(position) = self.durable.position else {
-            return Ok(None);
-        };
-        // The database may already have a newer checkpoint that [`Machine::flushed`] has not taken over yet.
-        let rows = Arc::clone(&self.state.layers.base);
-        Ok(Some(SnapshotReader::new(
-            rows,
-            position,
-            self.durable.digest,
-        )))
+        self.kernel.snapshot()
     }
 
-    /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Its rows are written
-    /// beside the current ones, and take their place in one transaction once they are known to be a
-    /// state that this node can load: afterwards, and after any crash or error, the state is either
-    /// the old or the new one.
+    /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Afterwards, and after any crash or error, the
+    /// state is either the old or the new one.
     ///
     /// # Errors
     /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot. A flush
@@ -163,118 +90,37 @@ impl Machine {
         expected: Position,
         chunks: impl Iterator<Item = std::io::Result<Vec<u8>>>,
     ) -> Result<(), InstallError> {
-        let load = |rows, checkpoint: &Checkpoint| {
-            Ok((State::load(&self.engine, rows, checkpoint)?, *checkpoint))
-        };
-        let (state, checkpoint) = self.store.install(expected, chunks, load)?;
-        self.durable = Durable::new(&checkpoint, state.system.membership.clone());
-        self.state = state;
-        self.instances.clear();
-        self.frozen_membership = None;
+        self.features = self.kernel.install(expected, chunks, Features::load)?;
         // They may be of a state that was wrong.
         if let Some(kept) = &self.kept_changes {
             kept.release_before(u64::MAX);
         }
-        self.collector
-            .begin_anew(self.state.checkpoint.unwrap_or(0));
+        (self.collector).begin_anew(self.kernel.state.checkpoint.unwrap_or(0));
         self.skip_logs();
         self.publish();
         Ok(())
     }
 
-    /// Changes the cluster to which this state belongs, its position in the log, and its target to that of the engine.
-    /// All sessions and logins end. Idempotency keys stay, because they say which calls this state includes.
+    /// Makes this the state of a new cluster, whose log continues after `position`. All sessions and logins end.
     ///
     /// Call it right after a durable checkpoint, and apply nothing afterwards: the new state is on disk, and has to be
     /// opened again.
     ///
     /// Returns whether the state has endpoints. Its outbox is paused then.
-    #[hostd_planted::site("restore-forgets-time", "restore-keeps-sessions")]
     pub fn begin_anew(
         &mut self,
         position: Position,
         cluster: &str,
         membership: &[u8],
     ) -> Result<bool, Fault> {
-        let last = self.position().map_or(0, |position| position.index);
-        let names_parent = self.cluster_version() >= VERSION_BACKUP;
-        let has_logins = self.state.catalogue.has_issuer();
-        let State {
-            system,
-            layers,
-            sessions,
-            ..
-        } = &mut self.state;
-        let bootstrap = system.bootstrap.as_deref().cloned();
-        let bootstrap = bootstrap.ok_or_else(|| {
-            Fault::Corrupt("the state is of a cluster that was not founded".into())
-        })?;
-        let parent = (bootstrap.cluster.clone(), last);
-        let bootstrap = Bootstrap {
-            cluster: cluster.to_owned(),
-            ..bootstrap
-        };
-        let revision = Revision::start_of(position.index);
-        // The client of an old session may have had writes acknowledged that this state lacks. This is no log entry, so it
-        // is the same in every cluster version.
-        sessions.close_all();
-        sessions.save(layers, revision)?;
-        system.skip_sessions(position.index, layers, revision);
+        let (state, revision) = (&mut self.kernel.state, Revision::start_of(position.index));
         // The state may be from before a logout.
-        if has_logins {
-            crate::logins::begin_epoch(layers, cluster, revision);
+        if issuers::any(&state.catalogue) {
+            begin_epoch(&mut state.layers, cluster, revision);
         }
-        if names_parent {
-            layers.set_value(Table::System.key(&[PARENT]), &parent, revision);
-        }
-        system.rename(bootstrap, layers, revision);
-        if let Some(runs) = system.engine().cloned() {
-            let own = self.engine.with_own_target(&runs);
-            if own != *runs {
-                system.set_engine(own, layers, revision);
-            }
-        }
-        system.set_membership(membership, layers, revision);
         // The old cluster may have sent these requests, and later ones that the new one will make again.
-        let is_paused = Pauses::after_restore(layers, revision)?;
-        // The new cluster has had no watchers.
-        FlushJob::new(&self.store, layers, position, None).run()?;
+        let is_paused = Pauses::after_restore(&mut state.layers, revision)?;
+        self.kernel.begin_anew(position, cluster, membership)?;
         Ok(is_paused)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use hostd_protocol::Limits;
-
-    use super::*;
-    use crate::sandbox::Engine;
-    use crate::state::system::System;
-    use hostd_store::{Layers, Store};
-
-    /// A state that another build of hostd wrote is not opened.
-    #[test]
-    fn a_state_of_another_engine_is_refused() {
-        let open = |ahead| {
-            let store = Store::in_memory();
-            let mut layers = Layers::new(store.base());
-            let mut engine = Engine::identity();
-            engine.rules += ahead;
-            let bootstrap = Bootstrap {
-                cluster: "test".into(),
-                engine,
-                limits: Limits::default(),
-                time: 1,
-            };
-            let mut system = System::load(&layers).unwrap();
-            system.bootstrap(bootstrap, &mut layers, Revision::default());
-            let position = Position { term: 1, index: 1 };
-            let job = FlushJob::new(&store, &mut layers, position, None);
-            let checkpoint = job.run().unwrap().checkpoint;
-            let engine = Engine::new().unwrap();
-            State::load(&engine, store.base(), &checkpoint).map(|_| ())
-        };
-        open(0).unwrap();
-        assert!(matches!(open(1), Err(Fault::Engine(_))));
     }
 }

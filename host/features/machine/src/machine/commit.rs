@@ -1,127 +1,80 @@
-//! Makes what a command wrote part of the state: its own plugin's part and those of the plugins that it called, all with
-//! one revision, or none of them.
+//! Commits through the kernel, and shows the changes to the features that follow them.
 
-use std::sync::Arc;
-
-use hostd_protocol::cluster_version::VERSION_SCHEMA;
-use hostd_protocol::{Outcome, Rejection, RejectionCode};
+use hostd_protocol::{Outcome, Rejection};
 use hostd_schema::Dates;
-use hostd_store::{Table, Writes, space_prefix, writes_bytes};
+use hostd_store::Writes;
 
 use super::Machine;
-use super::logs::Cause;
+use super::record::Recorder;
 use crate::Fault;
-use crate::data::keyspace::databases::{Database, Selection};
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::halt::Halt;
-use crate::plugins::writers;
-use crate::sandbox::{Event, Writer};
-use crate::state::Counted;
-use crate::state::context::Parts;
-use crate::state::system::Dropping;
+use crate::bulk::commands::Bulk;
+use crate::features::Features;
+use crate::kernel::{Changes, Kernel, Part, Ran, Run};
+use crate::logins::Logins;
+use crate::observer::Cause;
+use crate::plugins::catalogue::Installed;
+use crate::sandbox::Event;
 use crate::time::Moment;
+use crate::watch::Collector;
 
-/// The result of guest code, before any of it is part of the state.
-pub(crate) struct Ran {
+/// How a call has ended.
+pub(crate) struct Committed {
     pub(crate) outcome: Outcome,
-    /// `None` unless the outcome is ok and the command has replaced a database of its own plugin.
-    pub(crate) databases: Option<Selection>,
-    /// With those of nested calls. Empty unless the outcome is ok.
-    pub(crate) writes: Writes,
-    pub(crate) events: Vec<Event>,
-    /// The plugins whose write commands it has called. Empty unless the outcome is ok.
-    pub(super) callees: Vec<Writer>,
+    pub(crate) has_made_login: bool,
+    pub(crate) has_drawn_secret: bool,
 }
 
-impl Ran {
-    /// The sandbox discards all effects of a run that fails, however it fails.
-    fn assert_atomic(&self) {
-        let has_effect =
-            !self.writes.is_empty() || !self.events.is_empty() || self.databases.is_some();
-        assert!(
-            self.outcome.is_ok() || !has_effect,
-            "a rejected command has an effect"
-        );
-    }
-}
-
-/// A plugin to which a command may have written.
-struct Part<'a> {
-    /// As it was before the command.
-    installed: &'a Installed,
-    /// `None` unless the command has replaced one of its databases.
-    databases: Option<Selection>,
-    /// The plugin with these databases, once it has them.
-    replaced: Option<Arc<Installed>>,
-    /// Why its migration cannot go on.
-    halted: Option<Halt>,
-}
-
-impl<'a> Part<'a> {
-    fn new(installed: &'a Installed, databases: Option<Selection>) -> Self {
+impl From<Rejection> for Committed {
+    fn from(rejection: Rejection) -> Self {
         Self {
-            installed,
-            databases: databases.filter(|databases| databases.is_changed),
-            replaced: None,
-            halted: None,
+            outcome: Err(rejection),
+            has_made_login: false,
+            has_drawn_secret: false,
         }
     }
+}
 
-    /// Its databases after the command.
-    fn databases(&self) -> &[Database] {
-        let new = self.databases.as_ref().map(|new| &new.all);
-        new.unwrap_or(&self.installed.databases)
-    }
-
-    /// The key space of its logins.
-    fn logins(&self) -> Option<u32> {
-        self.installed.record.logins.map(|it| it.0)
-    }
-
-    fn installed(&self) -> &Installed {
-        self.replaced.as_deref().unwrap_or(self.installed)
-    }
+/// The parts of the machine that follow each commit.
+struct Followers<'a> {
+    features: &'a mut Features,
+    collector: &'a mut Collector,
+    recorder: Option<&'a mut Recorder>,
+    /// Whether a timer's handler has made the changes.
+    is_timer: bool,
 }
 
 impl Machine {
-    /// Commits a command's write set and events. If they exceed a limit, nothing takes effect and the outcome is a
-    /// rejection.
-    #[hostd_planted::site("keep-trapped-writes")]
+    /// Commits a run. If its writes exceed a limit, nothing takes effect and the outcome is a rejection.
     pub(crate) fn commit(
         &mut self,
         moment: &Moment<'_>,
-        cause: Cause<'_>,
-        installed: &Installed,
-        mut ran: Ran,
+        run: &Run<'_>,
+        ran: Ran,
         events: &mut Vec<Event>,
-    ) -> Result<Outcome, Fault> {
-        ran.assert_atomic();
-        let own = Part::new(installed, ran.databases);
-        let committed = if ran.callees.is_empty() {
-            self.commit_parts(moment, cause, &mut [own], ran.writes)?
-        } else {
-            let catalogue = Arc::clone(&self.state.catalogue);
-            let callees = ran.callees.into_iter().map(|callee| {
-                let installed = catalogue.get(&callee.name).expect("it has just run");
-                Part::new(installed, Some(callee.databases))
-            });
-            let mut parts: Vec<_> = std::iter::once(own).chain(callees).collect();
-            drop_cleared(&parts, &mut ran.writes);
-            self.commit_parts(moment, cause, &mut parts, ran.writes)?
-        };
-        if let Err(rejection) = committed {
-            return Ok(Err(rejection));
-        }
-        if !ran.events.is_empty() {
-            let dates = self.schema_dates(moment);
-            decode_payloads(&self.state.catalogue, &mut ran.events, dates);
-            self.collector.note_events(&ran.events);
-            if let Some((_, effects)) = self.recorder.as_mut().and_then(|it| it.effects.as_mut()) {
-                effects.note_events(&ran.events);
+    ) -> Result<Committed, Fault> {
+        let (has_drawn_secret, mut has_made_login) = (ran.has_drawn_secret, false);
+        let earlier = events.len();
+        let (kernel, mut followers) = self.followers();
+        followers.is_timer = matches!(run.cause, Cause::Timer(_));
+        let outcome = kernel.commit(moment, run, ran, events, &mut |kernel, changes| {
+            let mut logins = changes
+                .parts
+                .iter()
+                .filter_map(|it| Logins::of(it.installed));
+            has_made_login = logins.any(|it| it.gets_one_from(changes.writes));
+            followers.note(kernel, moment, changes)
+        })?;
+        if let published @ [_, ..] = &events[earlier..] {
+            self.collector.note_events(published);
+            if let Some(recorder) = &mut self.recorder {
+                recorder.note_events(published);
             }
-            events.append(&mut ran.events);
         }
-        Ok(ran.outcome)
+        Ok(Committed {
+            outcome,
+            has_made_login,
+            has_drawn_secret,
+        })
     }
 
     /// Commits what an admin writes to the tables of these plugins.
@@ -131,255 +84,79 @@ impl Machine {
         plugins: &[&Installed],
         writes: Writes,
     ) -> Result<Result<(), Rejection>, Fault> {
-        let mut parts: Vec<_> = plugins.iter().map(|it| Part::new(it, None)).collect();
-        self.commit_parts(moment, Cause::Command("table"), &mut parts, writes)
-    }
-
-    /// The first part is that of the command's own plugin.
-    #[hostd_planted::site("ignore-quota")]
-    fn commit_parts(
-        &mut self,
-        moment: &Moment<'_>,
-        cause: Cause<'_>,
-        parts: &mut [Part<'_>],
-        mut writes: Writes,
-    ) -> Result<Result<(), Rejection>, Fault> {
-        if writes.is_empty() && parts.iter().all(|part| part.databases.is_none()) {
-            return Ok(Ok(()));
-        }
-        assert_own_rows(parts, &writes);
-        for part in &*parts {
-            if let Some(new) = &part.databases
-                && let Err(rejection) =
-                    self.bulk(moment).check_clearing(part.installed, &new.all)?
-            {
-                return Ok(Err(rejection));
-            }
-        }
-        for part in &mut *parts {
-            self.add_derived_rows(moment, part, &mut writes)?;
-        }
-        let overlay_bytes = self.state.layers.overlay_bytes() + writes_bytes(&writes);
-        // A timer's handler, which no client would repeat, is let through; `wake` stops behind it.
-        let is_woken = matches!(cause, Cause::Timer(_) | Cause::Schedule(_));
-        if !is_woken && overlay_bytes > self.state.limits.overlay_bytes_max {
-            return Ok(Err(overlay_is_full()));
-        }
-        let counted = self.split(moment).1.count(&writes)?;
-        if !counted.keeps_sizes
-            && let Some(reason) = self.over_any_quota(moment, parts, &counted)
-        {
-            return Ok(Err(Rejection::new(RejectionCode::NoSpace, reason)));
-        }
-        for (number, part) in parts.iter_mut().enumerate() {
-            if let Some(new) = &part.databases {
-                part.replaced = Some(self.replace_databases(moment, part.installed, new));
-            }
-            // What a timer's handler removes has expired. What its callees remove has not.
-            let has_expired = matches!(cause, Cause::Timer(_)) && number == 0;
-            self.note_changes(moment, part.installed(), &writes, has_expired)?;
-            if self.state.kept.watches_writes() {
-                self.bulk(moment).watch_for_kept(part.installed, &writes)?;
-            }
-        }
-        if let Some(recorder) = &mut self.recorder {
-            recorder.note(parts[0].installed(), &writes);
-            if let Some((next, effects)) = &mut recorder.effects {
-                for part in &*parts {
-                    let rows = (&*self.state.layers, &writes);
-                    effects.note((part.installed, part.databases()), rows, next)?;
-                }
-            }
-        }
-        if let Some(trail) = &mut self.state.trail {
-            trail.note(&self.state.layers, &writes, moment.revision, false)?;
-        }
-        let mut logins = parts.iter().filter_map(|part| part.installed.record.logins);
-        self.has_made_login |= logins.any(|it| it.gets_one_from(&writes));
-        self.split(moment).1.merge(writes, counted)?;
-        for part in parts {
-            if let Some(replaced) = &part.replaced {
-                self.migrator(moment).restart_migration(replaced)?;
-                self.bulk(moment).follow_databases(replaced);
-            }
-            if let Some(halt) = part.halted.take() {
-                self.migrator(moment).halt(part.installed.id, halt)?;
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    /// Adds the rows that follow from a plugin's writes: the shapes that they have, and their copies for a migration.
-    fn add_derived_rows(
-        &mut self,
-        moment: &Moment<'_>,
-        part: &mut Part<'_>,
-        writes: &mut Writes,
-    ) -> Result<(), Fault> {
-        let installed = part.installed;
-        let shapes = installed.plugin.shapes();
-        if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
-            let plugin = (installed.id, part.databases());
-            let (layers, noted) = (&mut *self.state.layers, &mut self.state.noted_shapes);
-            writers::note(layers, noted, plugin, shapes, writes)?;
-        }
-        // A command that replaces a database restarts the migration instead.
-        if part.databases.is_none() && !self.state.migrations.is_empty() {
-            let mut migrator = self.migrator(moment);
-            match migrator.mirrored(installed, writes)? {
-                Ok(mirrored) => {
-                    writes.extend(mirrored);
-                    part.halted = migrator
-                        .breaks_references(installed, writes)?
-                        .map(Halt::Failed);
-                }
-                Err(halt) => part.halted = Some(halt),
-            }
-        }
-        Ok(())
-    }
-
-    /// Why the writes exceed the quota of one of the plugins, if they do.
-    fn over_any_quota(
-        &mut self,
-        moment: &Moment<'_>,
-        parts: &[Part<'_>],
-        counted: &Counted,
-    ) -> Option<String> {
-        let (_, cx, Parts { migrations, .. }) = self.split(moment);
-        let over = |part: &Part<'_>, counted: &Counted| {
-            let databases = [&part.installed.databases, part.databases()];
-            cx.over_quota(counted, databases, part.logins(), &part.installed.limits)
-        };
-        if let [only] = parts {
-            return over(only, counted);
-        }
-        parts.iter().find_map(|part| {
-            let databases = part.installed.databases.iter().chain(part.databases());
-            let moving = migrations.get(&part.installed.id);
-            let counted = counted.usage_of(|number| {
-                (databases.clone()).any(|one| one.has_space(number) || one.timers == number)
-                    || part.logins() == Some(number)
-                    || moving.is_some_and(|moving| moving.row.spaces().any(|one| one == number))
-            });
-            Some(format!(
-                "{}: {}",
-                part.installed.name,
-                over(part, &counted)?
-            ))
+        let (kernel, mut followers) = self.followers();
+        kernel.commit_rows(moment, plugins, writes, &mut |kernel, changes| {
+            followers.note(kernel, moment, changes)
         })
     }
 
-    /// Notes a plugin's part of the writes for watchers, and for transactions that depend on its keys.
-    fn note_changes(
+    fn followers(&mut self) -> (&mut Kernel, Followers<'_>) {
+        let followers = Followers {
+            features: &mut self.features,
+            collector: &mut self.collector,
+            recorder: self.recorder.as_mut(),
+            is_timer: false,
+        };
+        (&mut self.kernel, followers)
+    }
+}
+
+impl Followers<'_> {
+    fn note(
         &mut self,
+        kernel: &mut Kernel,
         moment: &Moment<'_>,
-        installed: &Installed,
+        changes: &Changes<'_>,
+    ) -> Result<(), Fault> {
+        for (number, part) in changes.parts.iter().enumerate() {
+            // What a timer's handler removes has expired. What its callees remove has not.
+            let has_expired = self.is_timer && number == 0;
+            self.note_watched(kernel, moment, part, changes.writes, has_expired)?;
+            if kernel.state.kept.watches_writes() {
+                Bulk::new(kernel, moment).watch_for_kept(part.installed, changes.writes)?;
+            }
+            if let Some(replaced) = &part.replaced {
+                Bulk::new(kernel, moment).follow_databases(replaced);
+            }
+        }
+        if let Some(recorder) = &mut self.recorder {
+            recorder.note(&kernel.state.layers, changes)?;
+        }
+        self.features.outbox.note(changes.writes)
+    }
+
+    /// Notes a plugin's part of the writes for watchers, and for transactions that depend on its keys.
+    fn note_watched(
+        &mut self,
+        kernel: &mut Kernel,
+        moment: &Moment<'_>,
+        part: &Part<'_>,
         writes: &Writes,
         expired: bool,
     ) -> Result<(), Fault> {
-        let (rows, version) = ((&*self.state.layers, writes), self.cluster_version());
+        if part.replaced.is_some() {
+            let both = part.installed.databases.iter().zip(part.databases());
+            for (number, _) in both
+                .enumerate()
+                .filter(|(_, (old, new))| old.space != new.space)
+            {
+                self.collector.note_database(part.installed, number);
+            }
+        }
+        let installed = part.after();
+        let (rows, version) = ((&*kernel.state.layers, writes), kernel.cluster_version());
         if installed.plugin.watched().is_empty() {
             // Only the change feed needs these writes, and it keeps no values.
-            return self
-                .collector
-                .note(installed, rows, (expired, Dates::default()), version);
+            return (self.collector).note(installed, rows, (expired, Dates::default()), version);
         }
-        let dates = self.schema_dates(moment);
-        self.collector
-            .note(installed, rows, (expired, dates), version)?;
+        let dates = kernel.schema_dates(moment);
+        (self.collector).note(installed, rows, (expired, dates), version)?;
         let is_shown = |row_key: &[u8]| {
             let own = installed.own_key(row_key);
             own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())
         };
-        let removals = &mut self.state.system.removals;
+        let removals = &mut kernel.state.system.removals;
         removals.note(writes, is_shown, moment.revision.index);
         Ok(())
     }
-
-    /// Gives a plugin the databases that its command has left, and returns the plugin as it is then.
-    #[hostd_planted::site("forget-swap")]
-    fn replace_databases(
-        &mut self,
-        moment: &Moment<'_>,
-        installed: &Installed,
-        new: &Selection,
-    ) -> Arc<Installed> {
-        let mut databases = new.all.to_vec();
-        let running = &mut self.state.system.running;
-        running.next_plugin = running.next_plugin.max(new.next_number);
-        for (number, old) in installed.databases.iter().enumerate() {
-            if databases[number].space != old.space {
-                databases[number].since = moment.revision;
-                databases[number].before = (old.space, old.since);
-                self.collector.note_database(installed, number);
-            }
-            if !new.all.iter().any(|kept| kept.space == old.space) {
-                running.dropping.extend(old.spaces().map(Dropping::new));
-            }
-        }
-        self.instances.remove(&installed.record.space);
-        let (_, mut cx, Parts { catalogue, .. }) = self.split(moment);
-        catalogue.set_databases(&mut cx, installed, databases);
-        let replaced = self.state.catalogue.get(&installed.name);
-        Arc::clone(replaced.expect("the record was just set"))
-    }
-}
-
-/// A command writes only to key spaces of the plugins that took part. The host puts the key space before each key, so neither a
-/// plugin nor a client chooses it. Keys are sorted, so most commands need one look-up.
-fn assert_own_rows(parts: &[Part<'_>], writes: &Writes) {
-    let mut last = None;
-    for key in writes.keys() {
-        if let Some(&[table, number @ ..]) = key.first_chunk::<5>()
-            && table == Table::Data as u8
-            && last.replace(number) != Some(number)
-        {
-            let space = u32::from_be_bytes(number);
-            let mut databases = parts
-                .iter()
-                .flat_map(|it| it.databases().iter().chain(&*it.installed.databases));
-            assert!(
-                databases.any(|it| it.has_space(space))
-                    || parts.iter().any(|it| it.logins() == Some(space)),
-                "a command of '{}' writes to the foreign key space {space}",
-                parts[0].installed.name
-            );
-        }
-    }
-}
-
-/// Drops the rows that one call wrote to a database that a later call replaced by an empty one.
-fn drop_cleared(parts: &[Part<'_>], writes: &mut Writes) {
-    if parts.iter().any(|part| part.databases.is_some()) {
-        let databases = parts.iter().flat_map(Part::databases);
-        let prefixes: Vec<_> = databases
-            .flat_map(Database::spaces)
-            .chain(parts.iter().filter_map(Part::logins))
-            .map(space_prefix)
-            .collect();
-        writes.retain(|key, _| {
-            key[0] != Table::Data as u8 || prefixes.iter().any(|prefix| key.starts_with(prefix))
-        });
-    }
-}
-
-/// Subscribers get the payloads of typed topics as JSON. One that does not have its type is `null`, as a row is.
-fn decode_payloads(catalogue: &Catalogue, events: &mut [Event], dates: Dates) {
-    for event in events {
-        let schema = catalogue.get(&event.plugin).map(|one| one.plugin.schema());
-        if let Some(schema) = schema
-            && let Some(topic) = schema.topic_of(&event.topic)
-        {
-            let json = schema.value_json(&topic.payload, &event.payload, dates);
-            event.payload = json.unwrap_or_default().to_string().into_bytes().into();
-        }
-    }
-}
-
-pub(crate) fn overlay_is_full() -> Rejection {
-    Rejection::new(
-        RejectionCode::NoSpace,
-        "too much was changed since the last checkpoint; try again after the next one",
-    )
 }

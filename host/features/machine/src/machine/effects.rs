@@ -9,9 +9,8 @@ use hostd_schema::{INDEX_TAG, Transition};
 use hostd_store::{Layers, Table, Writes, space_prefix};
 
 use crate::Fault;
-use crate::data::keyspace::databases::Database;
 use crate::data::tables::indexes::Indexes;
-use crate::plugins::catalogue::Installed;
+use crate::kernel::Part;
 use crate::sandbox::{Event, Plugin};
 
 pub(crate) type Changes = BTreeMap<Changed, [Option<Vec<u8>>; 2]>;
@@ -68,13 +67,15 @@ pub(crate) fn transition<'a>(running: &'a Plugin, next: &'a Plugin) -> Option<Tr
 }
 
 impl Effects {
-    /// Notes a plugin's part of the writes, before they are merged. `databases` are those after the command.
+    /// Notes a plugin's part of the writes, before they are merged.
     pub(crate) fn note(
         &mut self,
-        (installed, databases): (&Installed, &[Database]),
-        (layers, writes): (&Layers, &Writes),
+        part: &Part<'_>,
+        layers: &Layers,
+        writes: &Writes,
         next: &Plugin,
     ) -> Result<(), Fault> {
+        let (installed, databases) = (part.installed, part.databases());
         let mut add = |database, kind, key: &[u8], values| {
             let (plugin, key) = (Arc::clone(&installed.name), key.to_vec());
             let place = Changed {
@@ -125,7 +126,7 @@ impl Effects {
                 }
             }
         }
-        if let Some(logins) = installed.record.logins {
+        if let Some(logins) = crate::logins::Logins::of(installed) {
             for stored in writes.keys() {
                 if let Some(id) = logins.id_in(stored) {
                     let described = values(stored)?.map(|it| crate::logins::described(&it?));

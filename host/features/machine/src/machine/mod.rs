@@ -1,50 +1,46 @@
-//! The state machine: one log entry in, its outcomes out.
-//!
-//! A write passes three files:
+//! The state machine: one log entry in, its outcomes out. It takes the kernel's steps in order, and lets the features have their
+//! say in between.
 //!
 //! | file | what happens there |
 //! |---|---|
-//! | `apply` | the next entry is taken, and the commands of its batch run in order, each with its own [`Moment`] |
-//! | `call` | a call is checked, and the plugin's code runs, with that of the plugins that it calls |
-//! | `commit` | its write set becomes part of the state, unless it exceeds a limit |
-//!
-//! `transaction` decides whether a group of calls runs, and `turns` bounds what timers, handlers and migrations take of one
-//! entry. `checkpoint` hands the state to the disk and takes it from there. `logs` and `record` keep what calls did.
-//! `skip` rejects the commands that an operator has skipped.
-//! The commands of a feature are in its folder, such as `outbox::commands`. `features` lends most of them only the
-//! parts of the machine that they need.
+//! | `apply` | the commands of an entry run in order, and each goes to the kernel or to its feature |
+//! | `call` | a call of a plugin: `prepare` → `run` → `settle` → `commit` |
+//! | `commit` | watchers and other features learn of a commit |
+//! | `transaction` | decides whether a group of calls runs |
+//! | `withheld` | which replies a retry does not get |
+//! | `checkpoint`, `restore` | the features' part of checkpoints, snapshots and new clusters |
+//! | `skip` | rejects the commands that an operator has skipped |
+//! | `record`, `effects` | turn what the kernel's observer sees into a record of each call |
 //!
 //! It must not know: consensus, clients, what reads the state.
 
 mod apply;
 pub(crate) mod call;
 mod checkpoint;
-pub(crate) mod commit;
+mod commit;
 pub(crate) mod effects;
-mod features;
-pub(crate) mod logs;
 pub(crate) mod record;
 mod restore;
 mod skip;
 mod transaction;
-pub(crate) mod turns;
+mod withheld;
 
 use std::sync::Arc;
 
 use hostd_protocol::{Batch, Entry, Outcome, Policy, Revision, TimeNs};
-use hostd_store::{Checkpoint, FlushJob, KeptChanges, Maintenance, Store, StoreOptions};
+use hostd_store::{FlushJob, KeptChanges, Maintenance, Store, StoreOptions, Writes};
 use redb::StorageBackend;
 
-pub use checkpoint::Savepoint;
 pub use effects::{Changed, ChangedKind, Effects};
 pub use record::{CallRecord, Called, Change, NestedCall, Sink, Subject};
 pub use restore::{SnapshotSum, check_snapshot, restore};
-pub use skip::{Place, PlaceObserver};
-pub use turns::{TurnEnds, turn_is_over};
 
+use crate::bulk::commands::Bulk;
+use crate::features::Features;
+use crate::kernel::{Durable, Kernel};
 use crate::plugins::logs::PluginLogs;
-use crate::sandbox::{Engine, Event, LogInstances};
-use crate::state::State;
+use crate::sandbox::{Engine, Event};
+use crate::settings::commands::Settings;
 use crate::time::Moment;
 use crate::verification::Verifier;
 use crate::view::{View, Views};
@@ -90,57 +86,24 @@ pub struct Applied {
     pub deferred: Vec<crate::replay::deferred::DeferredChange>,
 }
 
-/// What is on disk: the state at the last durable checkpoint.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Durable {
-    /// The entry whose application made it; `None` before the first.
-    pub position: Option<Position>,
-    /// The members at that point.
-    pub membership: Option<Vec<u8>>,
-    /// Digest of the state.
-    pub digest: [u8; 32],
-}
-
 /// The replicated state machine of one node. One thread owns it; readers use [`Views`].
 pub struct Machine {
-    pub(crate) engine: Arc<Engine>,
-    pub(crate) store: Store,
-    pub(crate) state: State,
-    /// Instances for log commands, by key space. Dropped at every checkpoint.
-    pub(crate) instances: LogInstances,
-    /// Size of the replies of the batch that is being applied.
-    batch_reply_bytes: usize,
-    /// Fuel that the remaining calls of the running transaction can use together.
-    transaction_fuel: Option<u64>,
-    /// Set by each commit that makes a login.
-    has_made_login: bool,
-    /// Set by each call that draws cryptographic bytes.
-    has_drawn_secret: bool,
-    pub(crate) turns: turns::Turns,
-    pub(crate) cursor: skip::Cursor,
-    /// Only a dry run sets them.
-    pub(crate) turn_ends: Option<TurnEnds>,
-    durable: Durable,
-    /// Members at the checkpoint that is being written.
-    frozen_membership: Option<Vec<u8>>,
+    pub(crate) kernel: Kernel,
+    pub(crate) features: Features,
     views: Views,
     /// Receives a record of each call, for `hostd dev` and `hostctl log show`.
     pub(crate) recorder: Option<Recorder>,
-    /// What plugins write, for `hostctl plugin logs`.
-    logs: Option<Arc<PluginLogs>>,
     /// What commands change, for watchers.
     collector: Collector,
     /// What checkpoints change, for the archive.
     kept_changes: Option<Arc<KeptChanges>>,
-    /// Whether this is a copy that replays applied entries. It writes no plugin's message to the node's log.
-    pub(crate) is_replay: bool,
 }
 
 impl std::fmt::Debug for Machine {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter
             .debug_struct("Machine")
-            .field("position", &self.state.position)
+            .field("position", &self.kernel.state.position)
             .finish_non_exhaustive()
     }
 }
@@ -178,56 +141,56 @@ impl Machine {
         options: StoreOptions,
     ) -> Result<Self, OpenError> {
         let store = Store::open(backend, options)?;
-        let (rows, checkpoint) = store.retained.newest();
-        let state = State::load(&engine, rows, &checkpoint)?;
-        Ok(Self::new(engine, store, state, &checkpoint))
+        Ok(Self::new(Kernel::open(engine, store, u64::MAX)?)?)
     }
 
-    pub(crate) fn new(
-        engine: Arc<Engine>,
-        store: Store,
-        state: State,
-        checkpoint: &Checkpoint,
-    ) -> Self {
-        Self {
-            views: Views::new(View::new(&engine, &state)),
-            durable: Durable::new(checkpoint, state.system.membership.clone()),
-            engine,
-            store,
-            state,
-            instances: LogInstances::new(),
-            batch_reply_bytes: 0,
-            transaction_fuel: None,
-            has_made_login: false,
-            has_drawn_secret: false,
-            turns: turns::Turns::new(),
-            cursor: skip::Cursor::default(),
-            turn_ends: None,
-            frozen_membership: None,
+    pub(crate) fn new(kernel: Kernel) -> Result<Self, Fault> {
+        let features = Features::load(&kernel.state)?;
+        Ok(Self {
+            views: Views::new(View::new(&kernel, &features)),
+            kernel,
+            features,
             recorder: None,
-            logs: None,
             collector: Collector::default(),
             kept_changes: None,
-            is_replay: false,
+        })
+    }
+
+    /// Keeps the output and the failures of plugins from now on. Call it before anything is applied.
+    pub fn keep_logs(&mut self, logs: Arc<PluginLogs>) {
+        self.kernel.observer.logs = Some(logs);
+        self.skip_logs();
+        self.publish();
+    }
+
+    /// Notes that the state is not the result of the entries that were applied here.
+    fn skip_logs(&self) {
+        if let (Some(logs), Some(position)) = (&self.kernel.observer.logs, self.position()) {
+            let correction = self.kernel.state.system.dates.correction_at(self.time());
+            logs.skip_to(
+                position.index + 1,
+                self.time().saturating_add_signed(correction),
+            );
         }
     }
 
     /// Saves the newest changes, up to this size, with each checkpoint from now on. Returns the changes that earlier
     /// checkpoints have saved. Call it before anything is applied.
     pub fn keep_past(&mut self, bytes_max: usize) -> Result<Past, Fault> {
-        let past = match self.state.checkpoint {
-            Some(index) => self.store.read_beside(|it| watch::load(it, index))?,
+        let past = match self.kernel.state.checkpoint {
+            Some(index) => self.kernel.store.read_beside(|it| watch::load(it, index))?,
             None => Past::default(),
         };
-        let from = self.state.checkpoint.map_or(0, |index| index + 1);
+        let from = self.kernel.state.checkpoint.map_or(0, |index| index + 1);
         self.collector.keep(Revision::start_of(from), bytes_max);
         Ok(past)
     }
 
     /// Keeps the keys of the rows that were changed last, up to this size. Call it before anything is applied.
     pub fn keep_keys(&mut self, bytes_max: usize) -> Result<Arc<watch::ChangedKeys>, Fault> {
-        let (collector, checkpoint) = (&mut self.collector, self.state.checkpoint);
-        self.store
+        let (collector, checkpoint) = (&mut self.collector, self.kernel.state.checkpoint);
+        self.kernel
+            .store
             .read_beside(|it| collector.keep_keys(it, checkpoint, bytes_max))
     }
 
@@ -238,39 +201,68 @@ impl Machine {
 
     /// Whether the cluster ran on another target, where the same entries can have other results.
     pub fn is_of_other_target(&self) -> bool {
-        let runs = self.state.system.engine();
-        runs.is_some_and(|runs| self.engine.with_own_target(runs) != **runs)
+        let runs = self.kernel.state.system.engine();
+        runs.is_some_and(|runs| self.kernel.engine.with_own_target(runs) != **runs)
     }
 
     /// The last entry applied.
     pub fn position(&self) -> Option<Position> {
-        self.state.position
+        self.kernel.state.position
     }
 
     /// The cluster's time at the last command applied.
     pub fn time(&self) -> TimeNs {
-        self.state.system.running.time
+        self.kernel.state.system.running.time
     }
 
     /// The cluster version in force; 0 before the bootstrap.
-    #[hostd_planted::site("own-rules")]
+    #[inline]
     pub fn cluster_version(&self) -> u32 {
-        self.state.system.cluster_version()
+        self.kernel.cluster_version()
     }
 
-    /// How times are shown to the callers of a command.
-    fn schema_dates(&self, moment: &Moment<'_>) -> hostd_schema::Dates {
-        hostd_schema::Dates(self.state.system.dates.correction_at(moment.now))
+    /// Makes writes of a feature part of the state. No quota applies to them.
+    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
+        self.features.outbox.note(&writes)?;
+        self.kernel.write(writes, revision)
+    }
+
+    pub(crate) fn bulk<'a>(&'a mut self, moment: &Moment<'a>) -> Bulk<'a> {
+        Bulk::new(&mut self.kernel, moment)
+    }
+
+    fn settings<'a>(&'a mut self, moment: &Moment<'a>) -> Settings<'a> {
+        let (cx, parts) = self.kernel.lend(moment);
+        Settings::new(cx, parts.catalogue, parts.migrations)
+    }
+
+    /// For tests of a plugin: runs one of its steps on rows in typed JSON, each with its table, and returns all rows after
+    /// it. No row of the state changes.
+    ///
+    /// # Errors
+    /// The inner one says why the step fails.
+    pub fn try_step(
+        &mut self,
+        plugin: &str,
+        step: &str,
+        rows: &[(String, serde_json::Value)],
+    ) -> Result<Result<Vec<(String, serde_json::Value)>, String>, Fault> {
+        let moment = Moment {
+            revision: hostd_protocol::Revision::default(),
+            now: self.time(),
+            seed: &[0; 16],
+        };
+        self.kernel.migrator(&moment).try_step(plugin, step, rows)
     }
 
     /// Who may do what.
     pub fn policy(&self) -> &Arc<Policy> {
-        &self.state.policy
+        &self.features.policy
     }
 
     /// What is on disk.
     pub fn durable(&self) -> &Durable {
-        &self.durable
+        self.kernel.durable()
     }
 
     /// Where queries find the newest published state.
@@ -284,34 +276,34 @@ impl Machine {
     pub fn publish(&self) {
         let view = self.view();
         self.views
-            .publish(view, &mut self.state.layers.written.lock());
+            .publish(view, &mut self.kernel.state.layers.written.lock());
     }
 
     /// The state as it is now. In the middle of a batch, its position is still that of the entry before.
     fn view(&self) -> View {
-        let mut view = View::new(&self.engine, &self.state);
-        view.logs.clone_from(&self.logs);
+        let mut view = View::new(&self.kernel, &self.features);
+        view.logs.clone_from(&self.kernel.observer.logs);
         view
     }
 
     /// Size of the changes since the last checkpoint, the same on every replica: a reason to make
     /// the next one.
     pub fn overlay_bytes(&self) -> u64 {
-        self.state.layers.overlay_bytes()
+        self.kernel.state.layers.overlay_bytes()
     }
 
     /// The work on this machine's disk between checkpoints. It keeps the file open.
     pub fn maintenance(&self) -> Maintenance {
-        Maintenance::new(&self.store)
+        Maintenance::new(&self.kernel.store)
     }
 
     /// Where old rows are ordered to be erased from this machine's disk.
     pub fn store_erasure(&self) -> Arc<hostd_store::StoreErasure> {
-        Arc::clone(&self.store.erasure)
+        Arc::clone(&self.kernel.store.erasure)
     }
 
     /// Where the rows on this machine's disk can be read.
     pub fn verifier(&self) -> Verifier {
-        Verifier::new(&self.store)
+        Verifier::new(&self.kernel.store)
     }
 }

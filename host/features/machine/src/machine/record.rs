@@ -7,15 +7,21 @@ use hostd_protocol::outbox::RequestId;
 use hostd_protocol::timers::job_of;
 use hostd_protocol::{Outcome, TimeNs, database};
 use hostd_schema::Schema;
-use hostd_store::{Table, Writes};
+use hostd_store::{Layers, Table, Writes};
 use serde_bytes::ByteBuf;
 
+use super::call::Call;
+use super::commit::Committed;
 use super::{Effects, Machine};
+use crate::Fault;
+use crate::kernel::Changes;
+use crate::logins::issuers;
+use crate::observer::Trace;
 use crate::outbox::{self, RequestRecord};
 use crate::ownership::Breach;
 use crate::ownership::reads::Checker;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::{Plugin, Traced};
+use crate::sandbox::{Event, Plugin, Traced};
 use crate::time::Moment;
 use crate::view::View;
 
@@ -171,8 +177,6 @@ pub(crate) struct Recorder {
     requests: Vec<RequestRecord>,
     /// The version that a dry run tries, and the effects of the call that runs.
     pub(crate) effects: Option<(Arc<Plugin>, Effects)>,
-    /// Its nested calls.
-    pub(crate) trace: Vec<Traced>,
     /// The state after each call, if a replay asks for it.
     pub(crate) views: Option<Vec<Arc<View>>>,
     pub(crate) checker: Option<Checker>,
@@ -181,26 +185,81 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    /// Saves the changes of the running command, once they have taken effect.
-    pub(crate) fn note(&mut self, installed: &Installed, writes: &Writes) {
-        self.changes = changes(installed, writes);
+    /// Saves the changes of the running command, before they are merged.
+    pub(super) fn note(
+        &mut self,
+        layers: &Layers,
+        Changes { parts, writes }: &Changes<'_>,
+    ) -> Result<(), Fault> {
+        self.changes = changes(parts[0].after(), writes);
         self.requests = outbox::requests_in(writes);
+        if let Some((next, effects)) = &mut self.effects {
+            for part in *parts {
+                effects.note(part, layers, writes, next)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_events(&mut self, events: &[Event]) {
+        if let Some((_, effects)) = &mut self.effects {
+            effects.note_events(events);
+        }
     }
 }
 
 impl Machine {
     /// Records each call from now on.
     pub fn record(&mut self, sink: Sink) {
+        self.kernel.observer.trace = Some(Trace::default());
         self.recorder = Some(Recorder {
             sink,
             changes: Vec::new(),
             requests: Vec::new(),
             effects: None,
-            trace: Vec::new(),
             views: None,
             checker: None,
             breaches: Vec::new(),
         });
+    }
+
+    /// Runs a call that is no retry, and reports it to the recorder if this machine has one.
+    #[inline]
+    pub(crate) fn call_and_record(
+        &mut self,
+        moment: &Moment<'_>,
+        call: &Call<'_>,
+        events: &mut Vec<Event>,
+    ) -> Result<Committed, Fault> {
+        if self.recorder.is_none() {
+            return self.call_plugin(moment, call, events);
+        }
+        let target = self
+            .kernel
+            .state
+            .catalogue
+            .resolve(call.plugin, call.command);
+        let installed = target.ok().map(|it| Arc::clone(&it.installed));
+        let fuel_before = self.kernel.fuel();
+        let committed = self.call_plugin(moment, call, events)?;
+        let breaches = self.end_ownership_check(call.arguments, &committed.outcome)?;
+        if let Some(recorder) = &mut self.recorder {
+            recorder.breaches = breaches;
+        }
+        let called = Called::Command {
+            name: call.command.to_owned(),
+            arguments: call.arguments.to_vec(),
+        };
+        let (outcome, fuel) = (&committed.outcome, self.kernel.fuel() - fuel_before);
+        self.record_call(
+            moment,
+            call.principal,
+            installed.as_deref(),
+            called,
+            outcome,
+            fuel,
+        );
+        Ok(committed)
     }
 
     /// Passes a finished call to the recorder's sink.
@@ -210,13 +269,18 @@ impl Machine {
         principal: &str,
         plugin: Option<&Installed>,
         called: Called,
-        (outcome, fuel): (&Outcome, u64),
+        outcome: &Outcome,
+        fuel: u64,
     ) {
         let Some(recorder) = &mut self.recorder else {
             return;
         };
         if let Some(views) = &mut recorder.views {
-            views.push(Arc::new(View::new(&self.engine, &self.state)));
+            views.push(Arc::new(View::new(&self.kernel, &self.features)));
+        }
+        let trace = (self.kernel.observer.trace.replace(Trace::default())).unwrap_or_default();
+        if let Some((_, effects)) = &mut recorder.effects {
+            effects.has_drawn_secret = trace.has_drawn_secret;
         }
         let mut record = CallRecord {
             index: moment.revision.index,
@@ -236,15 +300,11 @@ impl Machine {
                 .unwrap_or_default(),
             requests: std::mem::take(&mut recorder.requests),
             breaches: std::mem::take(&mut recorder.breaches),
-            has_checked_caller: self.is_replay
-                && crate::OwnershipChecks::apply_to(&self.state.policy, principal),
-            nested: nested_calls(
-                &self.state.catalogue,
-                std::mem::take(&mut recorder.trace),
-                outcome,
-            ),
+            has_checked_caller: self.kernel.observer.is_replay
+                && crate::OwnershipChecks::apply_to(&self.features.policy, principal),
+            nested: nested_calls(&self.kernel.state.catalogue, trace.nested, outcome),
         };
-        if self.is_replay && self.state.catalogue.has_issuer() {
+        if self.kernel.observer.is_replay && issuers::any(&self.kernel.state.catalogue) {
             let nested = record.nested.iter_mut().map(|call| &mut call.outcome);
             nested
                 .chain([&mut record.outcome])

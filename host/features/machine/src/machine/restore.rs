@@ -11,11 +11,11 @@ use hostd_store::{InstallError, Revision, Row, StateDigest, Table, decode, encod
 use redb::StorageBackend;
 
 use super::Machine;
-use crate::access::{restored, tokens};
+use crate::access::{restored, rows, tokens};
 use crate::logins::EPOCH;
 use crate::outbox::endpoints::{LOGGED_AFTER, PAUSES};
 use crate::sandbox::Engine;
-use crate::state::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, PARENT, RUNNING, Running, System};
+use crate::state::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, PARENT, RUNNING, Running};
 use crate::{Fault, LaterPolicy, OpenError, Position};
 
 /// Sums of the rows of a snapshot.
@@ -99,16 +99,17 @@ impl Machine {
         later: &[LaterPolicy],
         begin: Position,
     ) -> Result<Result<Vec<String>, String>, Fault> {
-        let (state, revision) = (&mut self.state, Revision::start_of(begin.index));
-        let mut policy = Policy::clone(&state.policy);
+        let (layers, before) = (&mut self.kernel.state.layers, &*self.features.policy);
+        let revision = Revision::start_of(begin.index);
+        let mut policy = Policy::clone(before);
         let each = later
             .iter()
-            .map(|it| restored::keep_revocations(&mut policy, &it.with_unseen(&state.policy)));
+            .map(|it| restored::keep_revocations(&mut policy, &it.with_unseen(before)));
         let withheld = each.collect::<Result<Vec<_>, _>>().map(|it| it.concat());
-        if withheld.is_ok() && policy != *state.policy {
-            System::set_policy(&policy, &state.policy, &mut state.layers, revision);
+        if withheld.is_ok() && policy != *before {
+            rows::save(&policy, before, layers, revision);
         }
-        tokens::revoke_all(&mut state.layers, revision)?;
+        tokens::revoke_all(layers, revision)?;
         Ok(withheld)
     }
 }

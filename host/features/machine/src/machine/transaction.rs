@@ -4,15 +4,15 @@
 //! others still take effect, as in Redis (<https://redis.io/docs/latest/develop/using-commands/transactions/>).
 
 use hostd_protocol::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
-use hostd_protocol::{Access, Command, Outcome, Rejection, RejectionCode, Reply, SeenKey};
+use hostd_protocol::{Access, Command, Outcome, Policy, Rejection, RejectionCode, Reply, SeenKey};
 use hostd_store::space_prefix;
 
 use super::Machine;
-use super::commit::overlay_is_full;
 use crate::Fault;
 use crate::access::callees::can_reach_migration;
 use crate::access::policy::{self, Action};
 use crate::data::keyspace::databases::Database;
+use crate::kernel::overlay_is_full;
 use crate::sandbox::{Event, busy};
 use crate::state::State;
 use crate::time::Moment;
@@ -27,18 +27,21 @@ impl Machine {
     pub(super) fn begin_transaction(
         &mut self,
         moment: &Moment<'_>,
-        (principal, calls, seen): (&str, u32, &[(u32, SeenKey)]),
+        principal: &str,
+        calls: u32,
+        seen: &[(u32, SeenKey)],
         following: &[Command],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let Some(following) = following.get(..calls as usize) else {
             return Ok(not_begun());
         };
-        if self.has_large_replies() {
+        if self.kernel.has_large_replies() {
             return Ok(Err(busy()));
         }
         // There is room for all writes of its calls, so none of them is refused for lack of space.
-        if self.state.layers.overlay_bytes() > self.state.limits.overlay_bytes_max / 2 {
+        if self.kernel.state.layers.overlay_bytes() > self.kernel.state.limits.overlay_bytes_max / 2
+        {
             return Ok(Err(overlay_is_full()));
         }
         for (_, SeenKey { key, .. }) in seen {
@@ -47,7 +50,7 @@ impl Machine {
             }
         }
         for command in following {
-            if let Err(rejection) = may_run(&self.state, command) {
+            if let Err(rejection) = may_run(&self.kernel.state, &self.features.policy, command) {
                 return Ok(Err(rejection));
             }
         }
@@ -57,9 +60,10 @@ impl Machine {
         });
         if self.cluster_version() >= VERSION_WHOLE_TRANSACTIONS
             && self
+                .kernel
                 .state
                 .sessions
-                .admits_only_some(numbers, &self.state.limits)
+                .admits_only_some(numbers, &self.kernel.state.limits)
         {
             let message = "the session has no room for all commands of the transaction; try again";
             return Ok(Err(Rejection::new(RejectionCode::Busy, message)));
@@ -70,25 +74,26 @@ impl Machine {
             return Ok(Err(rejection));
         }
         for (database, seen) in seen {
-            let mut plugins = self.state.catalogue.showing(&seen.key);
-            if plugins.any(|installed| self.state.writes_wait(installed.id)) {
+            let mut plugins = self.kernel.state.catalogue.showing(&seen.key);
+            if plugins.any(|installed| self.kernel.state.writes_wait(installed.id)) {
                 return Ok(Err(migrating()));
             }
-            if has_changed(&self.state, *database, seen)? {
+            if has_changed(&self.kernel.state, *database, seen)? {
                 return Ok(Ok(Reply::Nil));
             }
         }
         let mut fuel = self
+            .kernel
             .state
             .limits
             .fuel_per_command
             .saturating_mul(FUEL_TIMES);
         if self.cluster_version() >= VERSION_WHOLE_TRANSACTIONS {
             // What a command can do alone, it can do in a transaction.
-            let plugins = self.state.catalogue.installed();
+            let plugins = self.kernel.state.catalogue.installed();
             fuel = plugins.fold(fuel, |fuel, it| fuel.max(it.limits.fuel_per_command));
         }
-        self.transaction_fuel = Some(fuel);
+        self.kernel.set_transaction_fuel(Some(fuel));
         Ok(Ok(Reply::Ok))
     }
 
@@ -100,7 +105,7 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Result<(), Rejection>, Fault> {
         drop(self.wake(moment, events)?);
-        let first = self.state.timer_to_fire()?;
+        let first = self.kernel.state.timer_to_fire()?;
         let more = first.is_some_and(|timer| timer.due <= moment.now);
         Ok(if more { Err(busy()) } else { Ok(()) })
     }
@@ -139,7 +144,7 @@ fn has_changed(state: &State, database: u32, seen: &SeenKey) -> Result<bool, Fau
 }
 
 /// Checks a call as far as possible before it runs.
-fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
+fn may_run(state: &State, rules: &Policy, command: &Command) -> Result<(), Rejection> {
     let Command::Call {
         principal,
         plugin,
@@ -155,9 +160,9 @@ fn may_run(state: &State, command: &Command) -> Result<(), Rejection> {
     let description = target.description();
     let version = state.system.cluster_version();
     target.check_arguments(arguments, version)?;
-    let (identity, _) = policy::caller_of(&state.policy, principal);
-    policy::judge_trigger(&state.policy, version, (identity, None), &target.spec)?;
-    state.authorize(identity, &target.spec, arguments)?;
+    let (identity, _) = policy::caller_of(rules, principal);
+    policy::judge_trigger(rules, version, (identity, None), &target.spec)?;
+    policy::judge_call(rules, version, identity, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
     let waits = || match version {
         VERSION_CALLS.. => {

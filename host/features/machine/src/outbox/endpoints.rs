@@ -118,6 +118,18 @@ pub(crate) fn backlogs(layers: &Layers) -> Result<Vec<(String, Backlog)>, Fault>
     rows.collect()
 }
 
+/// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.
+pub(crate) fn has_requests(layers: &Layers, plugin: &str) -> Result<bool, Fault> {
+    for (endpoint, _) in backlogs(layers)? {
+        let sender: Option<super::rows::Sender> =
+            layers.value(&super::rows::sender_key(&endpoint, plugin))?;
+        if sender.is_some_and(|sender| sender.pending + sender.failed > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// The backlog of an endpoint that an operator names.
 pub(crate) fn backlog(layers: &Layers, name: &str) -> Result<Result<Backlog, Rejection>, Fault> {
     let backlog = layers.value(&endpoint_key(Table::Backlog, name))?;

@@ -17,13 +17,13 @@ pub(crate) const UNSORTED: u64 = 0;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Flow {
     length: u64,
-    /// The highest [`Place::number`] that it has had.
+    /// The highest [`FlowPosition::number`] that it has had.
     pub(crate) newest: u64,
 }
 
 /// Where a ready request is among the flows.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Place {
+pub(crate) struct FlowPosition {
     pub(super) flow: u64,
     /// It orders the flow. It is the request's position, unless the request has moved here from another flow.
     pub(crate) number: u64,
@@ -56,7 +56,12 @@ impl Flows<'_> {
     }
 
     /// Puts a ready request at the end of a flow.
-    pub(super) fn push(&mut self, place: Place, position: u64, id: RequestId) -> Result<(), Fault> {
+    pub(super) fn push(
+        &mut self,
+        place: FlowPosition,
+        position: u64,
+        id: RequestId,
+    ) -> Result<(), Fault> {
         let flow = Flow {
             length: self.length(place.flow)? + 1,
             newest: place.number,
@@ -68,7 +73,7 @@ impl Flows<'_> {
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, place: Place) -> Result<(), Fault> {
+    pub(super) fn remove(&mut self, place: FlowPosition) -> Result<(), Fault> {
         let key = numbered_key(Table::Flow, self.endpoint, place.flow);
         let mut flow: Flow = rows::get(self.layers, self.writes, &key)?.ok_or_else(damaged)?;
         flow.length -= 1;

@@ -1,13 +1,14 @@
-//! The import `wit/outbox.wit`. Requests are rows of the state, so a rejected command sends none.
+//! The import `wit/outbox.wit`, and the export `respond`. Requests are rows of the state, so a rejected command sends none.
 
-use hostd_protocol::Revision;
 use hostd_protocol::cluster_version::VERSION_SHORT_KEYS;
 use hostd_protocol::outbox::{self, Header, HttpRequest, HttpResponse, check_handler};
+use hostd_protocol::{Rejection, RejectionCode, Revision};
 use wasmtime::component::{ComponentType, Lift, Lower};
 
 use crate::outbox::{Queue, rows};
 use crate::sandbox::errors::trapped;
 use crate::sandbox::host::{Interface, Store, charge};
+use crate::sandbox::{Finished, Handler, Instance, Task};
 
 /// Fuel for the rows of a request, and for each of its headers, beside that for its bytes. Fixed by the cluster version.
 const REQUEST_FUEL: usize = 5_000;
@@ -42,7 +43,7 @@ impl Request {
 
 #[derive(ComponentType, Lower)]
 #[component(record)]
-pub(crate) struct Response {
+struct Response {
     status: u16,
     headers: Vec<Header>,
     body: Vec<u8>,
@@ -51,14 +52,14 @@ pub(crate) struct Response {
 
 #[derive(ComponentType, Lower)]
 #[component(record)]
-pub(crate) struct Undelivered {
+struct Undelivered {
     code: &'static str,
     message: String,
 }
 
 impl Response {
     /// The size of what a plugin is given.
-    pub(crate) fn bytes(&self) -> usize {
+    fn bytes(&self) -> usize {
         let headers = self.headers.iter();
         self.body.len()
             + headers
@@ -85,6 +86,34 @@ impl From<outbox::Undelivered> for Undelivered {
             message: undelivered.message,
         }
     }
+}
+
+type RespondParameters = (String, Vec<u8>, Result<Response, Undelivered>);
+
+/// The export `respond`.
+pub(crate) const RESPOND: Handler =
+    Handler::new::<RespondParameters>("respond", super::endpoints::has_requests);
+
+/// Runs the handler of a request with its response.
+pub(crate) fn respond(
+    instance: &mut Instance,
+    task: Box<Task>,
+    request: &rows::Request,
+    outcome: Result<HttpResponse, outbox::Undelivered>,
+) -> Finished {
+    let (handler, context) = (request.handler.clone(), request.context.to_vec());
+    let outcome = outcome.map(Response::from).map_err(Undelivered::from);
+    let bytes = handler.len() + context.len() + outcome.as_ref().map_or(0, Response::bytes);
+    instance.handle::<RespondParameters>(
+        task,
+        "respond",
+        (handler, context, outcome),
+        bytes,
+        || {
+            let message = "this version of the plugin has no handlers for responses";
+            Rejection::new(RejectionCode::NotFound, message)
+        },
+    )
 }
 
 pub(crate) fn add(interface: &mut Interface<'_>) -> wasmtime::Result<()> {
@@ -121,7 +150,7 @@ fn send(mut store: Store<'_>, (mut asked,): (Request,)) -> wasmtime::Result<()> 
         context: asked.context.into(),
         ordering_key: asked.ordering_key.into(),
         http,
-        source: Some(task.source),
+        source: Some(task.attached().copied().unwrap_or_default()),
     };
     let Revision { index, position } = task.revision;
     let entry = task.generator.entry_fingerprint();

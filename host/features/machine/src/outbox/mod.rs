@@ -13,7 +13,7 @@
 //!
 //! Except for `commands`, `reads` and `imports`, it must not know: how a request is sent, what a handler does, and who may change what.
 
-mod commands;
+pub(crate) mod commands;
 pub(crate) mod endpoints;
 pub(crate) mod flows;
 pub(crate) mod imports;

@@ -10,7 +10,7 @@ use hostd_protocol::{Rejection, RejectionCode};
 use hostd_store::{Key, Layers, Span, Table, Writes, decode_with};
 use serde::de::DeserializeOwned;
 
-use super::flows::{Flows, Place};
+use super::flows::{FlowPosition, Flows};
 use super::rows::{self, Backlog, Failed, Lane, Request, Sender, damaged};
 use super::source::Source;
 use super::{AttemptTimes, OutboxVersion};
@@ -249,7 +249,7 @@ impl<'a> Queue<'a> {
             rows::put_with(self.writes, key, &id, flow.as_ref());
             if let Some(flow) = flow {
                 let number = request.queued;
-                self.promote(lane.position, Place { flow, number })?;
+                self.promote(lane.position, FlowPosition { flow, number })?;
             }
             let waiting = lane.waiting + 1;
             Lane { waiting, ..lane }
@@ -267,21 +267,21 @@ impl<'a> Queue<'a> {
 
     fn make_ready(&mut self, id: RequestId, position: u64, flow: Option<u64>) -> Result<(), Fault> {
         let number = position;
-        self.put_ready(id, position, flow.map(|flow| Place { flow, number }))
+        self.put_ready(id, position, flow.map(|flow| FlowPosition { flow, number }))
     }
 
     fn put_ready(
         &mut self,
         id: RequestId,
         position: u64,
-        place: Option<Place>,
+        place: Option<FlowPosition>,
     ) -> Result<(), Fault> {
         let key = self.key(Table::ReadyRequest, position);
         rows::put_with(self.writes, key, &id, place.as_ref());
         place.map_or(Ok(()), |place| self.flows().push(place, position, id))
     }
 
-    fn ready_at(&self, position: u64) -> Result<(RequestId, Option<Place>), Fault> {
+    fn ready_at(&self, position: u64) -> Result<(RequestId, Option<FlowPosition>), Fault> {
         let key = self.key(Table::ReadyRequest, position);
         rows::get_with(self.layers, self.writes, &key)?.ok_or_else(damaged)
     }
@@ -298,7 +298,7 @@ impl<'a> Queue<'a> {
 
     /// Priority inheritance: the first of a lane moves into the flow of a request that has to wait for it, if it is sent
     /// much sooner there. It keeps its position, by which the leader knows whether it is under way.
-    fn promote(&mut self, position: u64, to: Place) -> Result<(), Fault> {
+    fn promote(&mut self, position: u64, to: FlowPosition) -> Result<(), Fault> {
         let (id, from) = self.ready_at(position)?;
         if let Some(from) = from
             && !self.flows().is_much_shorter(to.flow, from.flow)?

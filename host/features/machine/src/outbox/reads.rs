@@ -11,7 +11,7 @@ use hostd_protocol::{Rejection, TimeNs};
 use hostd_store::{Span, Table, Writes, decode, decode_with};
 
 use super::endpoints::{self, Pauses};
-use super::flows::{Flow, Place, UNSORTED};
+use super::flows::{Flow, FlowPosition, UNSORTED};
 use super::rows::{self, Failed, Request, Sender};
 use super::{AttemptTimes, OutboxVersion, Queue};
 use crate::Fault;
@@ -180,7 +180,7 @@ impl OutboxReader<'_> {
         let mut requests = Vec::new();
         for item in rows::numbered(self.layers, Table::ReadyRequest, endpoint, from)?.take(count) {
             let (position, row) = item?;
-            let (id, place) = decode_with::<RequestId, Place>(&row.value)?;
+            let (id, place) = decode_with::<RequestId, FlowPosition>(&row.value)?;
             if place.is_some_and(|place| place.number == position) {
                 break;
             }

@@ -5,7 +5,12 @@
 //! first flow, those up to 256 into the second, and so on. So a small run also passes a large one of the same command, and
 //! the number of flows depends on the plugins' code, not on the backlog.
 
+use hostd_protocol::timers::job_of;
 use serde::{Deserialize, Serialize};
+
+use crate::kernel::Run;
+use crate::observer::Cause;
+use crate::time::Moment;
 
 /// What has made a request, as hashes. The default is for requests whose source is not known any more.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -15,6 +20,31 @@ pub(crate) struct Source {
 }
 
 impl Source {
+    /// The source of the requests that a run makes.
+    pub(crate) fn of(moment: &Moment<'_>, run: &Run<'_>) -> Self {
+        let plugin = run.installed.name.as_bytes();
+        let name = match run.cause {
+            Cause::Timer(id) => {
+                if let Some((job, key)) = job_of(id) {
+                    return Self::new(&[plugin, b"job", job], &[&run.database.to_le_bytes(), key]);
+                }
+                // The ids of other timers are data, so there can be any number of them.
+                ""
+            }
+            Cause::Migration => "",
+            Cause::Command(name)
+            | Cause::Unattended(name)
+            | Cause::Schedule(name)
+            | Cause::Handler { name, .. } => name,
+        };
+        let run: [&[u8]; 3] = [
+            &moment.revision.index.to_le_bytes(),
+            &moment.revision.position.to_le_bytes(),
+            &run.step.to_le_bytes(),
+        ];
+        Self::new(&[plugin, name.as_bytes()], &run)
+    }
+
     /// `code` names the command or the job, and `run` tells its runs apart.
     pub(crate) fn new(code: &[&[u8]], run: &[&[u8]]) -> Self {
         Self {

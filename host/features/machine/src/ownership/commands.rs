@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::Claims;
 use hostd_protocol::Outcome;
 use serde_bytes::ByteBuf;
 
 use super::reads::{CheckedCall, Checker, Logged};
 use super::{Breach, OwnershipChecks};
 use crate::Fault;
+use crate::kernel::Run;
 use crate::machine::Machine;
 use crate::plugins::catalogue::Target;
 use crate::time::Moment;
@@ -31,20 +31,20 @@ impl Machine {
     pub(crate) fn begin_ownership_check(
         &mut self,
         moment: &Moment<'_>,
-        (target, database): (&Target, u32),
-        (identity, claims): (&str, Option<&Claims>),
+        target: &Target,
+        run: &Run<'_>,
         arguments: &[ByteBuf],
     ) {
         let checker = self.recorder.as_mut().and_then(|it| it.checker.as_mut());
-        let state = &self.state;
+        let state = &self.kernel.state;
         if let Some(checker) = checker
-            && (checker.checks).cover(&state.policy, target, identity)
+            && (checker.checks).cover(&self.features.policy, target, run.principal)
         {
             let call = CheckedCall {
                 target: target.clone(),
-                database,
-                identity: identity.to_owned(),
-                claims: claims.cloned(),
+                database: run.database,
+                identity: run.principal.to_owned(),
+                claims: run.claims.cloned(),
                 arguments: arguments.to_vec(),
                 time: moment.now,
                 logged: Some(Logged {
@@ -53,7 +53,7 @@ impl Machine {
                     unused_number: state.system.running.next_plugin,
                 }),
             };
-            checker.running = Some((View::new(&self.engine, state), call));
+            checker.running = Some((View::new(&self.kernel, &self.features), call));
         }
     }
 

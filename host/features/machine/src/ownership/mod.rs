@@ -7,6 +7,8 @@ mod breach;
 mod commands;
 pub(crate) mod reads;
 
+use crate::sandbox::PluginError;
+use hostd_schema::Ownership;
 use std::sync::Arc;
 
 pub use breach::{Breach, BreachKind};
@@ -40,4 +42,16 @@ pub struct RowAccess<'a> {
     pub caller: &'a str,
     /// Whether the caller changes the row. Otherwise the question is whether it may see it.
     pub is_change: bool,
+}
+
+/// The ownership checks of a plugin. No cluster version refuses wrong ones. The tools that build or check a plugin do.
+pub(crate) fn declared_checks(plugin: &Plugin) -> &Result<Vec<Ownership>, PluginError> {
+    plugin.derived(|exported| {
+        Ownership::all_in(exported, plugin.schema()).map_err(PluginError::Schema)
+    })
+}
+
+/// A plugin's ownership checks, in their declared order. Empty if they are wrong.
+pub fn ownership_of(plugin: &Plugin) -> &[Ownership] {
+    declared_checks(plugin).as_deref().unwrap_or_default()
 }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use hostd_protocol::cluster_version::VERSION_GUARDS;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{CommandSpec, FoundPassword, Layout, Password};
 use hostd_store::{Key, Layers};
@@ -10,8 +11,9 @@ use serde_bytes::ByteBuf;
 use super::RIGHT;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
+use crate::kernel::{Kernel, Ran, Run};
+use crate::logins::issuers;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::Finished;
 
 /// The words of a call. `places` says which values the node has made: an upgrade since then may have turned a client's own
 /// text into a password, or a word into plain text.
@@ -90,7 +92,8 @@ impl<'a> Replacement<'a> {
 /// computed the same replacement, which shows that the password is the same.
 #[hostd_planted::site("verdict-outlasts-password")]
 pub(crate) fn follow_replacements(
-    (installed, database): (&Installed, u32),
+    installed: &Installed,
+    database: u32,
     layers: &Layers,
     words: &[FoundPassword<'_>],
     arguments: &mut Cow<'_, [ByteBuf]>,
@@ -112,52 +115,53 @@ pub(crate) fn follow_replacements(
     Ok(())
 }
 
-/// Undoes a command that has made a login, itself or in a callee, although none of its attempts is right.
-pub(crate) fn refuse_unverified_login(
-    catalogue: &Catalogue,
+/// Undoes a run that has acted on a wrong password, and replaces the imported hashes that right ones have matched.
+pub(crate) fn settle(
+    kernel: &mut Kernel,
+    run: &Run<'_>,
     words: &[FoundPassword<'_>],
-    finished: &mut Finished,
-) {
+    ran: &mut Ran,
+) -> Result<(), Fault> {
+    let state = &kernel.state;
     let mut attempts = (words.iter())
         .filter(|it| matches!(it.declared, Password::Attempt { .. }))
         .peekable();
-    if attempts.peek().is_some()
-        && !attempts.any(|it| it.text.starts_with(RIGHT))
-        && (catalogue.logins()).any(|(_, logins)| logins.gets_one_from(&finished.writes))
-    {
+    if attempts.peek().is_some() && !attempts.any(|it| it.text.starts_with(RIGHT)) {
+        refuse_unverified_login(&state.catalogue, ran);
+        if kernel.cluster_version() >= VERSION_GUARDS {
+            refuse_unverified_change(&state.layers, run.installed, ran)?;
+        }
+    }
+    replace_hashes(&mut kernel.state.layers, run, words, ran)
+}
+
+/// Undoes a command that has made a login, itself or in a callee, although none of its attempts is right.
+fn refuse_unverified_login(catalogue: &Catalogue, ran: &mut Ran) {
+    if issuers::all(catalogue).any(|(_, logins)| logins.gets_one_from(&ran.writes)) {
         let message = "the command has made a login although the password is wrong; reject the call unless the attempt's \
                        `matches` is true";
-        finished.trap(message);
+        ran.trap(message);
     }
 }
 
 /// Fails a command that changes or removes a stored hash although its attempt is wrong. A strict
 /// plugin has compared the attempt, and may mean that. The oldest SDKs do not say whether it has.
-pub(crate) fn refuse_unverified_change(
+fn refuse_unverified_change(
+    layers: &Layers,
     installed: &Installed,
-    words: &[FoundPassword<'_>],
-    finished: &mut Finished,
+    ran: &mut Ran,
 ) -> Result<(), Fault> {
     let schema = installed.plugin.schema();
-    let mut attempts = words
-        .iter()
-        .filter(|it| matches!(it.declared, Password::Attempt { .. }))
-        .peekable();
-    if schema.is_strict()
-        || attempts.peek().is_none()
-        || attempts.any(|it| it.text.starts_with(RIGHT))
-    {
+    if schema.is_strict() {
         return Ok(());
     }
-    for (key, row) in &finished.writes {
+    for (key, row) in &ran.writes {
         if let Some((table, _)) = installed.own_key(key).and_then(|it| schema.table_of(it.1))
-            && let Some(old) = finished.layers.get(key)?
+            && let Some(old) = layers.get(key)?
             && let Some(hash) = schema.hash_in(table, &old.value)
             && row.as_ref().and_then(|it| schema.hash_in(table, it)) != Some(hash)
         {
-            finished.trap(
-                "the command has changed or removed a password although the attempt is wrong",
-            );
+            ran.trap("the command has changed or removed a password although the attempt is wrong");
             break;
         }
     }
@@ -165,26 +169,24 @@ pub(crate) fn refuse_unverified_change(
 }
 
 /// Adds to a successful command's writes the hashes that replace imported ones. No index has a hash, so only rows change.
-pub(crate) fn replace_hashes(
-    installed: &Installed,
-    database: u32,
+fn replace_hashes(
+    layers: &mut Layers,
+    run: &Run<'_>,
     words: &[FoundPassword<'_>],
-    finished: &mut Finished,
+    ran: &mut Ran,
 ) -> Result<(), Fault> {
-    let schema = installed.plugin.schema();
-    for found in words
-        .iter()
-        .filter(|_| matches!(finished.outcome, Ok(Ok(_))))
-    {
-        if let Some(it) =
-            Replacement::of(found, installed, &finished.databases.all[database as usize])
-            && let Some(row) = finished
-                .layers
-                .get_for_update(&finished.writes, &it.key, true)?
+    let (installed, schema) = (run.installed, run.installed.plugin.schema());
+    let databases = ran
+        .databases
+        .as_ref()
+        .map_or(&installed.databases, |it| &it.all);
+    for found in words.iter().filter(|_| ran.outcome.is_ok()) {
+        if let Some(it) = Replacement::of(found, installed, &databases[run.database as usize])
+            && let Some(row) = layers.get_for_update(&ran.writes, &it.key, true)?
             && schema.hash_in(it.layout.table(), &row) == Some(it.old)
             && let Some(row) = schema.with_hash(it.layout.table(), &row, it.new)
         {
-            finished.writes.insert(it.key, Some(row.into()));
+            ran.writes.insert(it.key, Some(row.into()));
         }
     }
     Ok(())

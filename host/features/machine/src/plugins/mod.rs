@@ -1,9 +1,8 @@
 //! The plugins of a cluster: uploads, the catalogue, upgrades with their migrations, and what plugins log.
 //!
-//! Except for `commands` and `reads`, it must not know: the log, and who may change what.
+//! It must not know: the log, and who may change what.
 
 pub(crate) mod catalogue;
-mod commands;
 pub(crate) mod history;
 pub(crate) mod logs;
 pub(crate) mod migrations;

@@ -24,9 +24,7 @@ use super::catalogue::{Catalogue, Installed, Record};
 use super::migrations::Moving;
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
-use crate::outbox::endpoints;
-use crate::outbox::rows::{Sender, sender_key};
-use crate::sandbox::{Plugin, Shape};
+use crate::sandbox::{Engine, Plugin, Shape};
 
 fn row_key(plugin: u32, shape: &Shape) -> Key {
     Table::Writer.key(&[&plugin.to_be_bytes(), &shape.prefix, &shape.digest])
@@ -243,6 +241,7 @@ impl<'a> Takeover<'a> {
 
 /// Compares a version with the one that runs or ran last, and with all that have written rows that may still exist.
 pub(crate) fn check(
+    engine: &Engine,
     layers: &Layers,
     catalogue: &Catalogue,
     takeover: Takeover<'_>,
@@ -293,7 +292,8 @@ pub(crate) fn check(
             Language::Rust
         },
         has_timers,
-        has_requests: has_requests(layers, name)?,
+        has_requests: (engine.extensions.handler.as_ref())
+            .map_or(Ok(false), |it| (it.is_awaited)(layers, name))?,
         has_other_rows,
         has_undeclared_rows: has_other_rows && has_rows_outside(layers, record, typed)?,
     };
@@ -382,17 +382,6 @@ fn unset_counters(
         }
     }
     Ok(())
-}
-
-/// Whether a plugin has requests in the outbox. Failed ones count, because a retry runs their handlers.
-fn has_requests(layers: &Layers, plugin: &str) -> Result<bool, Fault> {
-    for (endpoint, _) in endpoints::backlogs(layers)? {
-        let sender: Option<Sender> = layers.value(&sender_key(&endpoint, plugin))?;
-        if sender.is_some_and(|sender| sender.pending + sender.failed > 0) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// What the keys of the collections begin with whose types a version declares, or that steps copy.

@@ -77,10 +77,14 @@ impl Replay {
         options.keep_old_values = true;
         let tables = transition.old.tables.iter().map(|it| it.name.clone());
         let rewritten = tables.filter(|it| transition.converts_times(it)).collect();
-        let accounting =
-            Accounting::new(&moment, self.machine.state.system.dates, options, rewritten);
+        let accounting = Accounting::new(
+            &moment,
+            self.machine.kernel.state.system.dates,
+            options,
+            rewritten,
+        );
         let moving = Moving::detached(old, next, accounting, chain);
-        let mut migrator = self.machine.migrator(&moment);
+        let mut migrator = self.machine.kernel.migrator(&moment);
         let mut converter = Converter::new(&mut migrator, old, &moving)?;
         match converted(&mut converter, (old, &moving), &record.effects) {
             Ok(changes) => record.effects.changes = changes,

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use hostd_protocol::outbox::RequestId;
 use hostd_protocol::timers::parse_run;
 use hostd_protocol::{Revision, TimeNs};
-use hostd_store::{Layers, Table, Writes};
+use hostd_store::{Key, Row, Table, Value};
 
 use crate::Fault;
+use crate::observer::Merged;
 use crate::outbox::rows::endpoint_and_number;
 use crate::time::timers::time_in;
 
@@ -60,38 +61,40 @@ pub struct DeferredChange {
     pub due: Option<TimeNs>,
 }
 
+/// The tables of timers and requests.
+pub(super) const TABLES: &[Table] = &[Table::TimerById, Table::Request, Table::FailedRequest];
+
 /// The changes of one entry, in order.
-#[derive(Default)]
-pub(crate) struct Trail(pub(crate) Vec<DeferredChange>);
-
-impl Trail {
-    /// Notes writes before they are merged. `by_host` tells the machine's own writes from those of a call.
-    pub(crate) fn note(
-        &mut self,
-        layers: &Layers,
-        writes: &Writes,
-        revision: Revision,
-        by_host: bool,
-    ) -> Result<(), Fault> {
-        self.note_timers(layers, writes, revision, by_host)?;
-        self.note_requests(layers, writes, revision.position)
+pub(super) fn changes_in(merged: &[Merged]) -> Result<Vec<DeferredChange>, Fault> {
+    let mut changes = Changes(Vec::new());
+    for merged in merged {
+        changes.note_timers(merged)?;
+        changes.note_requests(merged)?;
     }
+    Ok(changes.0)
+}
 
-    fn note_timers(
-        &mut self,
-        layers: &Layers,
-        writes: &Writes,
-        revision: Revision,
-        by_host: bool,
-    ) -> Result<(), Fault> {
-        let (start, end) = Table::TimerById.bounds();
-        for (key, new) in writes.range(start..end) {
+fn rows_of(
+    merged: &Merged,
+    table: Table,
+) -> impl Iterator<Item = &(Key, Option<Row>, Option<Value>)> {
+    merged.rows.iter().filter(move |it| it.0[0] == table as u8)
+}
+
+struct Changes(Vec<DeferredChange>);
+
+impl Changes {
+    fn note_timers(&mut self, merged: &Merged) -> Result<(), Fault> {
+        let Merged {
+            revision, by_host, ..
+        } = *merged;
+        for (key, old, new) in rows_of(merged, Table::TimerById) {
             // No write causes the runs of a schedule.
             let parts = key[1..].split_first_chunk();
             let Some((number, id)) = parts.filter(|it| parse_run(it.1).is_none()) else {
                 continue;
             };
-            let (number, old) = (u32::from_be_bytes(*number), layers.get(key)?);
+            let number = u32::from_be_bytes(*number);
             let due = new.as_ref().map_or(Ok(None), |row| time_in(row))?;
             let cause = old.as_ref().map(|row| row.revision);
             let change = |fate, cause, due| DeferredChange {
@@ -130,20 +133,15 @@ impl Trail {
         Ok(())
     }
 
-    fn note_requests(
-        &mut self,
-        layers: &Layers,
-        writes: &Writes,
-        offset: u32,
-    ) -> Result<(), Fault> {
+    fn note_requests(&mut self, merged: &Merged) -> Result<(), Fault> {
+        let offset = merged.revision.position;
         // A request can move from one table to the other. Each has its cause, and the table that it is in afterwards.
         let mut requests = BTreeMap::<_, (Option<Revision>, Option<Table>)>::new();
         for table in [Table::Request, Table::FailedRequest] {
-            let (start, end) = table.bounds();
-            for (key, new) in writes.range(start..end) {
+            for (key, old, new) in rows_of(merged, table) {
                 let (endpoint, id) = endpoint_and_number(key)?;
                 let (cause, kept_in) = requests.entry((id, endpoint)).or_default();
-                *cause = cause.or(layers.revision(key)?);
+                *cause = cause.or(old.as_ref().map(|row| row.revision));
                 *kept_in = kept_in.or(new.as_ref().map(|_| table));
             }
         }

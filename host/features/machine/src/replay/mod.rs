@@ -19,12 +19,12 @@ use hostd_store::{Layers, SnapshotReader, Store, Table};
 use parking_lot::Mutex;
 
 use crate::invariants::reads::Audit;
+use crate::kernel::Kernel;
 use crate::machine::{Applied, CallRecord, Input, Machine};
+use crate::observer::Trail;
 use crate::ownership::OwnershipChecks;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::replay::deferred::Trail;
 use crate::sandbox::{CompileError, Engine, Plugin};
-use crate::state::State;
 use crate::state::system::{PARENT, System};
 use crate::time::Moment;
 use crate::view::View;
@@ -66,8 +66,8 @@ impl Machine {
     /// Where replays on this machine's state begin.
     pub fn replay_source(&self) -> ReplaySource {
         ReplaySource {
-            engine: Arc::clone(&self.engine),
-            store: self.store.clone(),
+            engine: Arc::clone(&self.kernel.engine),
+            store: self.kernel.store.clone(),
         }
     }
 }
@@ -129,12 +129,9 @@ impl ReplaySource {
     }
 
     pub(crate) fn machine(&self, from: u64) -> Result<Machine, Fault> {
-        let (rows, checkpoint) = self.store.retained.before(from);
-        let state = State::load(&self.engine, rows, &checkpoint)?;
-        let (engine, store) = (Arc::clone(&self.engine), self.store.clone());
-        let mut machine = Machine::new(engine, store, state, &checkpoint);
-        machine.is_replay = true;
-        Ok(machine)
+        let mut kernel = Kernel::open(Arc::clone(&self.engine), self.store.clone(), from)?;
+        kernel.observer.is_replay = true;
+        Machine::new(kernel)
     }
 
     /// Begins at the newest checkpoint that is before the entry at `from`, or at the oldest that is
@@ -178,13 +175,18 @@ impl Replay {
         input: Input<'_>,
     ) -> Result<(Applied, Vec<CallRecord>), Fault> {
         if matches!(input, Input::Entry(Entry::Checkpoint { .. })) {
-            self.machine.state.layers.unfreeze();
+            self.machine.kernel.state.layers.unfreeze();
         }
-        self.machine.state.trail = Some(Trail::default());
+        self.machine.kernel.observer.trail = Some(Trail {
+            tables: deferred::TABLES,
+            merged: Vec::new(),
+        });
         let mut applied = self.machine.apply(position, input)?;
-        applied.deferred = self.machine.state.trail.take().unwrap_or_default().0;
+        if let Some(trail) = self.machine.kernel.observer.trail.take() {
+            applied.deferred = deferred::changes_in(&trail.merged)?;
+        }
         applied.flush = None;
-        if self.machine.state.catalogue.has_issuer() {
+        if crate::logins::issuers::any(&self.machine.kernel.state.catalogue) {
             applied.outcomes.iter_mut().flatten().for_each(hide_tokens);
         }
         Ok((applied, std::mem::take(&mut *self.calls.lock())))
@@ -195,7 +197,7 @@ impl Replay {
         let Ok(plugin) = self.compile(component)? else {
             return Ok(());
         };
-        let state = &mut self.machine.state;
+        let state = &mut self.machine.kernel.state;
         let (name, next) = (&plugin.description().name, &plugin.settings);
         let writes = crate::data::settings::forget_misread(&state.layers, name, next)?;
         let index = state.position.map_or(0, |position| position.index);
@@ -217,9 +219,9 @@ impl Replay {
             Err(rejection) => return Ok(Err(rejection)),
         };
         let name = plugin.description().name.clone();
-        let before = self.machine.state.catalogue.get(&name).cloned();
-        let running = &self.machine.state.system.running;
-        let (time, position) = (running.time, self.machine.state.position);
+        let before = self.machine.kernel.state.catalogue.get(&name).cloned();
+        let running = &self.machine.kernel.state.system.running;
+        let (time, position) = (running.time, self.machine.kernel.state.position);
         let moment = Moment {
             revision: Revision {
                 index: position.map_or(0, |position| position.index),
@@ -230,30 +232,40 @@ impl Replay {
         };
         if plugin.needs_zones {
             let zones = hostd_schema::bundled_zones();
-            if let Err(rejection) = self.machine.schedules(&moment).set_zones(&zones, false)? {
+            if let Err(rejection) = self
+                .machine
+                .kernel
+                .schedules(&moment)
+                .set_zones(&zones, false)?
+            {
                 return Ok(Err(rejection));
             }
         }
-        let outcome =
-            self.machine
-                .activate_plugin(&moment, "rehearsal".into(), &plugin, true, options)?;
+        let outcome = self.machine.kernel.activate_plugin(
+            &moment,
+            "rehearsal".into(),
+            &plugin,
+            true,
+            options,
+        )?;
         if let Err(rejection) = outcome {
             return Ok(Err(rejection));
         }
         let (mut steps, mut bytes) = (0, 0);
         let id = self
             .machine
+            .kernel
             .state
             .catalogue
             .record(&name)
             .map(|record| record.id);
         if let Some(id) = id {
-            self.machine.migrator(&moment).prepare_dry_run(id)?;
+            self.machine.kernel.migrator(&moment).prepare_dry_run(id)?;
         }
-        self.conversion = id.and_then(|id| Conversion::of(&self.machine.state, id));
+        self.conversion = id.and_then(|id| Conversion::of(&self.machine.kernel.state, id));
         // Each step stands for a log entry, and so has a turn of its own.
-        let turns = std::mem::take(&mut self.machine.turns);
-        while id.is_some_and(|id| self.machine.state.migrations.contains_key(&id)) {
+        let turns = std::mem::take(&mut self.machine.kernel.turns);
+        while id.is_some_and(|id| self.machine.kernel.state.migrations.contains_key(&id)) {
             if steps == STEPS_MAX {
                 return Ok(Err(failed(format!(
                     "the migration has no end after {STEPS_MAX} steps"
@@ -266,18 +278,22 @@ impl Replay {
                 self.spill()?;
             }
             self.make_room();
-            self.machine.turns.clear();
-            if let Err(rejection) = self.machine.work(&moment)? {
-                return Ok(Err(rejection));
-            }
-            while (self.machine.state.migrations.values()).any(|it| it.row.awaits_verdict())
+            self.machine.kernel.turns.clear();
+            self.machine.kernel.work(&moment)?;
+            while (self.machine.kernel.state.migrations.values()).any(|it| it.row.awaits_verdict())
                 && let Some(check) = self.view().audits().check_migration()
             {
                 let verdict = check.finish()?;
-                drop(self.machine.migrator(&moment).apply_verdict(&verdict)?);
+                drop(
+                    self.machine
+                        .kernel
+                        .migrator(&moment)
+                        .apply_verdict(&verdict)?,
+                );
             }
         }
-        self.machine.turns = turns;
+        self.machine.kernel.turns = turns;
+        self.machine.follow_versions(&moment)?;
         self.machine
             .bulk(&moment)
             .review_kept(&Catalogue::default())?;
@@ -285,7 +301,7 @@ impl Replay {
             self.has_migrated = true;
             self.report = self.view().plugins().migration_report(&name)?;
         }
-        let record = self.machine.state.catalogue.record(&name);
+        let record = self.machine.kernel.state.catalogue.record(&name);
         if let Some(record) = record.filter(|record| record.active != Some(plugin.digest())) {
             let reason = record.failed.as_ref().map(|failed| failed.reason.clone());
             return Ok(Err(failed(reason.unwrap_or_default())));
@@ -351,8 +367,8 @@ impl Replay {
 
     /// Lets the changes so far not count towards the limit that waits for a checkpoint.
     pub(super) fn make_room(&mut self) {
-        self.machine.state.layers.unfreeze();
-        self.machine.state.layers.freeze();
+        self.machine.kernel.state.layers.unfreeze();
+        self.machine.kernel.state.layers.freeze();
     }
 
     /// Whether [`Self::take_over`] has passed over the rows, for a migration or a new index.
@@ -364,7 +380,7 @@ impl Replay {
     ///
     /// Ignores the checkpoint's cluster version, because the component is to run under the newest.
     pub fn compile(&self, component: &[u8]) -> Result<Result<Arc<Plugin>, Rejection>, Fault> {
-        match self.machine.engine.try_compile(component) {
+        match self.machine.kernel.engine.try_compile(component) {
             Ok(plugin) => Ok(Ok(plugin)),
             Err(CompileError::Plugin(error)) => Ok(Err(Rejection::new(
                 RejectionCode::InvalidArgument,
@@ -376,7 +392,7 @@ impl Replay {
 
     /// The plugins as they are now.
     pub fn catalogue(&self) -> Arc<Catalogue> {
-        Arc::clone(&self.machine.state.catalogue)
+        Arc::clone(&self.machine.kernel.state.catalogue)
     }
 
     /// The state as it is now.

@@ -72,41 +72,42 @@ impl Conversion {
         if let Some(accounting) = &mut self.moving.row.accounting {
             accounting.time = now;
         }
-        let (old, moving, state) = (&*self.old, &self.moving, &mut machine.state);
+        let (old, moving) = (&*self.old, &self.moving);
         let Some((before, revision)) = self.before.take() else {
             // The migration has just ended, and has begun to delete the old rows.
-            let dropping = &mut state.system.running.dropping;
+            let dropping = &mut machine.kernel.state.system.running.dropping;
             dropping.retain(|it| old.record.spaces().all(|space| space != it.space));
             for (space, prefixes) in moving.row.partial.iter().flat_map(|it| it.left_behind(old)) {
                 let sweeps = prefixes
                     .iter()
                     .map(|it| (indexes::sweep_key(space, it), None));
-                state.write(sweeps.collect(), Revision::default())?;
+                machine.write(sweeps.collect(), Revision::default())?;
             }
-            state.has_sweeps = indexes::has_sweeps(&state.layers)?;
-            let real = differing(state, source, real)?;
-            return Ok(put(state, real)?);
+            machine.kernel.state.has_sweeps = indexes::has_sweeps(&machine.kernel.state.layers)?;
+            let real = differing(&machine.kernel.state, source, real)?;
+            return Ok(put(machine, real)?);
         };
-        let undone = differing(state, &before, own)?;
-        put(state, undone)?;
-        let real = differing(state, source, real)?;
+        let undone = differing(&machine.kernel.state, &before, own)?;
+        put(machine, undone)?;
+        let real = differing(&machine.kernel.state, source, real)?;
         if real.iter().all(|(key, _)| old.own_key(key).is_none()) {
-            return Ok(put(state, real)?);
+            return Ok(put(machine, real)?);
         }
         let moment = Moment {
             revision,
             now,
             seed: &[0; 16],
         };
-        let mut migrator = machine.migrator(&moment);
+        let mut migrator = machine.kernel.migrator(&moment);
         let mut converter = Converter::new(&mut migrator, old, moving)?;
         converter.is_shadow = true;
         let converted = converter.mirror(&writes(&real))?;
-        machine.state.write(converted, revision)?;
-        put(&mut machine.state, real)?;
-        match migrations::report(&machine.state.layers, old.id)? {
+        machine.write(converted, revision)?;
+        put(machine, real)?;
+        match migrations::report(&machine.kernel.state.layers, old.id)? {
             Some(ledger) => {
                 machine
+                    .kernel
                     .migrator(&moment)
                     .convert_sequences(old, moving, &ledger.report)
             }
@@ -134,26 +135,30 @@ fn writes(rows: &Rows) -> Writes {
 }
 
 /// Each row keeps its revision, on which transactions depend.
-fn put(state: &mut State, rows: Rows) -> Result<(), Fault> {
+fn put(machine: &mut Machine, rows: Rows) -> Result<(), Fault> {
     rows.into_iter().try_for_each(|(key, row)| {
         let revision = row.as_ref().map(|it| it.revision).unwrap_or_default();
-        state.write(Writes::from([(key, row.map(|it| it.value))]), revision)
+        machine.write(Writes::from([(key, row.map(|it| it.value))]), revision)
     })
 }
 
 /// Also maintains the indexes that only `own` has.
 pub(super) fn put_with_entries(
-    state: &mut State,
+    machine: &mut Machine,
     own: &Installed,
     added: &Indexes<'_>,
     rows: Rows,
 ) -> Result<(), Halt> {
     let writes = writes(&rows);
-    let now = Revision::start_of(state.position.map_or(0, |it| it.index + 1));
+    let now = Revision::start_of(machine.kernel.state.position.map_or(0, |it| it.index + 1));
     for space in own.record.spaces().filter(|_| !writes.is_empty()) {
         let bounds = (space, own.limits.key_bytes_max);
-        let entries = added.entries((&state.layers, own.plugin.layouts()), bounds, &writes)??;
-        state.write(entries, now)?;
+        let entries = added.entries(
+            (&machine.kernel.state.layers, own.plugin.layouts()),
+            bounds,
+            &writes,
+        )??;
+        machine.write(entries, now)?;
     }
-    Ok(put(state, rows)?)
+    Ok(put(machine, rows)?)
 }

@@ -52,7 +52,7 @@ impl Spill {
             *self = Self::Begun(store);
         }
         if let (Self::Begun(store), Some(position)) = (&*self, machine.position()) {
-            let layers = &mut machine.state.layers;
+            let layers = &mut machine.kernel.state.layers;
             layers.unfreeze();
             let flushed = FlushJob::new(store, layers, position, None).run()?;
             (layers.base, layers.frozen) = (flushed.base, None);

@@ -12,7 +12,8 @@ use hostd_store::{Key, Table, WriteSet};
 use super::Replay;
 use super::shadow::{differing, put_with_entries};
 use crate::data::tables::indexes::Indexes;
-use crate::machine::{Applied, CallRecord, TurnEnds};
+use crate::kernel::TurnEnds;
+use crate::machine::{Applied, CallRecord};
 use crate::view::View;
 use crate::{Fault, Position};
 
@@ -63,36 +64,37 @@ impl Replay {
         commands: Range<usize>,
     ) -> Result<AppliedPart, Fault> {
         let (machine, mut applied) = (&mut self.machine, Applied::default());
-        let migrations = machine.state.migrations.len();
+        let migrations = machine.kernel.state.migrations.len();
         if let Some(conversion) = &mut self.conversion {
             let revision = Revision {
                 index: position.index,
                 position: commands.start as u32,
             };
-            conversion.before = Some((machine.state.layers.snapshot(), revision));
+            conversion.before = Some((machine.kernel.state.layers.snapshot(), revision));
         }
-        *machine.state.layers.written.get_mut() = WriteSet::empty();
+        *machine.kernel.state.layers.written.get_mut() = WriteSet::empty();
         machine.apply_batch(position, batch, commands, &[], &mut applied)?;
         let views = machine.recorder.as_mut().and_then(|it| it.views.as_mut());
         let records = std::mem::take(&mut *self.calls.lock());
         Ok(AppliedPart {
             records,
             views: views.map(std::mem::take).unwrap_or_default(),
-            written: std::mem::take(machine.state.layers.written.get_mut()),
-            is_switch: !applied.switches.is_empty() || machine.state.migrations.len() != migrations,
+            written: std::mem::take(machine.kernel.state.layers.written.get_mut()),
+            is_switch: !applied.switches.is_empty()
+                || machine.kernel.state.migrations.len() != migrations,
             turn_ends: self.turn_ends(),
         })
     }
 
     /// Where the turns of the last entry have ended, as far as it is applied.
     pub fn turn_ends(&self) -> TurnEnds {
-        TurnEnds::of(&self.machine.turns)
+        self.machine.kernel.turns.ended()
     }
 
     /// Ends the next turns where another replay has. Otherwise a version that uses more or less fuel would run other timers
     /// and handlers, which a dry run would report as differences.
     pub fn end_turns_at(&mut self, ends: TurnEnds) {
-        self.machine.turn_ends = Some(ends);
+        self.machine.kernel.turns.ends = Some(ends);
     }
 
     /// Fills [`AppliedPart::views`] from now on.
@@ -104,7 +106,8 @@ impl Replay {
 
     /// Whether this replay's version of a plugin can run on the rows of the version that a view has.
     pub fn shares_rows(&self, real: &View, plugin: &str) -> bool {
-        let both = (self.machine.state.catalogue.get(plugin)).zip(real.catalogue.get(plugin));
+        let both =
+            (self.machine.kernel.state.catalogue.get(plugin)).zip(real.catalogue.get(plugin));
         both.is_some_and(|(own, real)| {
             let (one, other) = (&own.databases[0], &real.databases[0]);
             (one.space, &one.moved) == (other.space, &other.moved)
@@ -129,7 +132,7 @@ impl Replay {
         written: [&WriteSet; 2],
     ) -> Result<Result<(), String>, Fault> {
         let follows_rows = self.follows_rows(real, plugin);
-        let state = &mut self.machine.state;
+        let state = &mut self.machine.kernel.state;
         let both = (state.catalogue.get(plugin).cloned()).zip(real.catalogue.get(plugin));
         let Some((own, other)) = both else {
             return Ok(Err(format!("{plugin} does not run")));
@@ -167,13 +170,13 @@ impl Replay {
         } else {
             keys.retain(is_shared);
             let rows = differing(state, &real.layers, keys)?;
-            put_with_entries(state, &own, &added, rows)
+            put_with_entries(&mut self.machine, &own, &added, rows)
         };
         match followed {
             Ok(()) => {}
             Err(halt) => return halt.into_reason().map(Err),
         }
-        let state = &mut self.machine.state;
+        let state = &mut self.machine.kernel.state;
         if follows_rows {
             state.failed.clone_from(&real.failed);
             // Its key spaces for kept rows have other numbers than the real ones. It needs none: the rows of a revert

@@ -216,7 +216,7 @@ mod tests {
     fn compiled_plugins_are_read_and_damaged_ones_compiled_again() {
         let directory = tempfile::tempdir().unwrap();
         let compiled = directory.path().join("data/compiled");
-        let engine = crate::Engine::new().unwrap();
+        let engine = crate::Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let engine = engine.keep_compiled(compiled.clone());
         assert!(!is_kept(&engine));
         compile(&engine, COMPONENT);
@@ -244,7 +244,7 @@ mod tests {
     fn incremental_compilation_keeps_functions_and_gives_the_code_of_a_node() {
         let directory = tempfile::tempdir().unwrap();
         let compiled = directory.path().join("compiled");
-        let node = crate::Engine::new().unwrap();
+        let node = crate::Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let engine = node.clone().keep_compiled(compiled.clone());
         let engine = engine.with_incremental_compilation();
         let functions = || {
@@ -278,7 +278,7 @@ mod tests {
     fn code_that_others_could_have_written_is_not_run() {
         let directory = tempfile::tempdir().unwrap();
         let compiled = directory.path().join("compiled");
-        let engine = crate::Engine::new().unwrap();
+        let engine = crate::Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let engine = engine.keep_compiled(compiled.clone());
         compile(&engine, COMPONENT);
         let file = &files(&compiled)[0];

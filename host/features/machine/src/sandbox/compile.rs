@@ -4,13 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hostd_protocol::database::DATABASES_MAX;
-use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{PluginDescription, codec};
 use hostd_query::Queries;
 use hostd_schema::steps::{STEPS_SECTION, Steps};
-use hostd_schema::{
-    CommandSpec, Invariant, Language, Layouts, Leaks, Ownership, Schema, Secrets, Settings,
-};
+use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Leaks, Schema, Secrets, Settings};
 use wasmparser::{Parser, Payload};
 use wasmtime::component::{Component, Lift};
 
@@ -191,7 +188,7 @@ impl Engine {
         attempt: Attempt<'_>,
     ) -> Result<Plugin, CompileError> {
         let built = self.build(file, attempt)?;
-        let (code, imports) = (&built.code, built.imports);
+        let (code, imports) = (&built.code, &built.imports);
         let (mut description, mut start_warnings) =
             sorted(describe(self, code))?.map_err(|rejection| {
                 PluginError::Description(DescriptionProblem::DoesNotRun(rejection))
@@ -202,9 +199,10 @@ impl Engine {
             .has("settings")
             .then(|| self.settings(code, &schema));
         let settings = settings.transpose()?.unwrap_or_default();
-        let logins = imports.has("logins").then(|| declare_logins(&mut schema));
-        mark_secrets(&mut description, &schema);
         let declared = self.declarations(&built, &description)?;
+        let keeper = (self.extensions.keeper.as_ref()).filter(|it| imports.has(it.import));
+        let kept = keeper.map(|it| (it.declare)(&mut schema, declared.database_count));
+        mark_secrets(&mut description, &schema);
         schema.declare_blocking(&declared.blocking);
         let steps = imports
             .has("migrations")
@@ -232,7 +230,7 @@ impl Engine {
             leaks,
             collections: collections(file, &schema),
             digest,
-            imports,
+            imports: imports.clone(),
             language: built.language,
             commands: CommandSpec::all_of(&description, &schema),
             description,
@@ -250,19 +248,21 @@ impl Engine {
             converts_only_listed: converts_only_listed(exported),
             other_conversions: hostd_schema::OtherConversion::all_in(exported),
             index_problem: compat::index_problem(exported).filter(|_| !imports.has("indexes")),
-            login_problem: logins
-                .and_then(|it| it.and(one_database(declared.database_count)).err()),
+            has_host_space: keeper.is_some(),
+            check: kept.clone().and_then(Result::ok).flatten(),
+            keeper_problem: kept.and_then(Result::err),
             needs_zones: imports.has("zones") || has_zone,
             shapes: Shape::all_of(&schema),
-            ownership: Ownership::all_in(exported, &schema).map_err(PluginError::Schema),
+            exported: exported.as_str().into(),
+            derived: Arc::default(),
             schema,
             schema_problem,
             secrets: secrets.with_settings(&settings),
             settings: Arc::new(settings),
             invariants: Invariant::all_in(exported).map_err(PluginError::Schema),
             database_count: declared.database_count.max(1),
-            asks_caller: imports.has("caller") || imports.has("logins"),
-            asks_claims: imports.has("claims") || imports.has("logins"),
+            asks_caller: imports.has("caller") || keeper.is_some(),
+            asks_claims: imports.has("claims") || keeper.is_some(),
             memory: declared.memory,
             start_warnings,
             code: Arc::new(built.code),
@@ -280,7 +280,7 @@ impl Engine {
         Ok(Built {
             code,
             resets: unlinked.resets,
-            imports: Imports::of(component),
+            imports: Imports::of(component, self.extensions),
             language: language(component),
         })
     }
@@ -290,7 +290,7 @@ impl Engine {
         &self,
         code: &Runnable,
         description: &PluginDescription,
-        imports: Imports,
+        imports: &Imports,
     ) -> Result<(Schema, Option<PluginError>), CompileError> {
         let (mut schema, problem) = match self.schema(code, description, imports)? {
             Ok(schema) => (schema, None),
@@ -346,7 +346,7 @@ impl Engine {
         &self,
         code: &Runnable,
         description: &PluginDescription,
-        imports: Imports,
+        imports: &Imports,
     ) -> Result<Result<Schema, PluginError>, Fault> {
         let exported = ask::<String>(self, code, "schema");
         let exported = sorted(exported)?.map_err(|rejection| rejection.to_string());
@@ -391,7 +391,7 @@ impl Engine {
     }
 }
 
-fn has_host_tables(imports: Imports) -> bool {
+fn has_host_tables(imports: &Imports) -> bool {
     imports.has("tables") || imports.has("indexes") || imports.has("queries")
 }
 
@@ -418,24 +418,6 @@ fn usable<T: Default>(plugin: &str, export: &str, declared: Result<T, String>) -
     })
 }
 
-/// Checks that a plugin can be an issuer, and completes its routes.
-fn declare_logins(schema: &mut Schema) -> Result<(), String> {
-    if !is_provider_name(&schema.name) {
-        return Err(format!(
-            "a plugin that logs users in is an issuer, so its name must have at most {PROVIDER_BYTES_MAX} characters and no `_`; rename it"
-        ));
-    }
-    schema.declare_logins()
-}
-
-/// Logins belong to the plugin and rows to a database, so the user 1 of one database would be the user 1 of all others.
-fn one_database(count: u32) -> Result<(), String> {
-    if count > 1 {
-        return Err("a plugin with logins must have one database, or a login would count in all of them; remove `databases`".into());
-    }
-    Ok(())
-}
-
 /// An argument with a secret field is secret as a whole, wherever calls are shown.
 fn mark_secrets(description: &mut PluginDescription, schema: &Schema) {
     for command in &mut description.commands {
@@ -455,7 +437,7 @@ fn first(problems: Vec<PluginError>) -> Result<(), PluginError> {
 /// Every import that hostd does not provide, and every export that is missing.
 pub(super) fn name_problems(engine: &Engine, component: &Component) -> Vec<PluginError> {
     let component_type = component.component_type();
-    let provided = imports::full_names();
+    let provided = imports::full_names(engine.extensions);
     let unknown = component_type
         .imports(&engine.wasmtime)
         .filter(|(name, _)| !provided.iter().any(|it| it == name) && !wasi::provides(name))

@@ -16,7 +16,7 @@ use super::config::{PARTS_MAX, config};
 use super::host::{HostState, TYPED_TABLE_ELEMENTS_MAX};
 use super::read_memory::ReadMemory;
 use super::slots::{QUERY_INSTANCES_MAX, Slots};
-use super::{Plugin, address_space, imports, instance_size};
+use super::{Extensions, Plugin, address_space, imports, instance_size};
 use crate::Fault;
 
 /// Linear memory that one instance can have. Replicated limits above this are refused.
@@ -43,6 +43,7 @@ const INSTANCES_MAX: u32 = LOG_INSTANCES_MAX + QUERY_INSTANCES_MAX + DESCRIBE_IN
 pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
     pub(super) linker: Linker<HostState>,
+    pub(crate) extensions: &'static Extensions,
     /// Oldest first.
     supported: Arc<[EngineIdentity]>,
     /// Whether plugins are accepted under a cluster version that lacks their imports.
@@ -70,26 +71,35 @@ pub struct Engine {
 }
 
 impl Engine {
+    /// The triple of this build.
+    pub const TARGET: &str = env!("HOSTD_TARGET");
+
     /// Sets up the engine, with as many instances as fit into the address space of this process.
-    pub fn new() -> Result<Self, Fault> {
-        Self::with_compiler(|_| {})
+    pub fn new(extensions: &'static Extensions) -> Result<Self, Fault> {
+        Self::with_compiler(extensions, |_| {})
     }
 
     /// Like [`Engine::new`], but it appends the address and name of each function that it loads to `/tmp/perf-PID.map`.
     /// Compiled code is the same.
-    pub fn with_perf_map() -> Result<Self, Fault> {
-        Self::with_compiler(|config| _ = config.profiler(ProfilingStrategy::PerfMap))
+    pub fn with_perf_map(extensions: &'static Extensions) -> Result<Self, Fault> {
+        Self::with_compiler(extensions, |config| {
+            _ = config.profiler(ProfilingStrategy::PerfMap)
+        })
     }
 
     /// Like [`Engine::new`], but with other settings of the compiler. Tests compare with it: no result may differ.
-    pub fn with_compiler(adjust: impl FnOnce(&mut Config)) -> Result<Self, Fault> {
+    pub fn with_compiler(
+        extensions: &'static Extensions,
+        adjust: impl FnOnce(&mut Config),
+    ) -> Result<Self, Fault> {
         let mut config = config();
         adjust(&mut config);
         let (wasmtime, instances) = with_largest_pool(config)?;
         Ok(Self {
-            linker: imports::linker(&wasmtime).map_err(|error| broken(&error))?,
+            linker: imports::linker(&wasmtime, extensions).map_err(|error| broken(&error))?,
             wasmtime,
-            supported: supported(TARGET).collect(),
+            extensions,
+            supported: supported(Self::TARGET).collect(),
             accepts_all_imports: false,
             reuses_instances: true,
             drops_instances: true,
@@ -181,7 +191,7 @@ impl Engine {
 
     /// The newest cluster version that this hostd supports.
     pub fn identity() -> EngineIdentity {
-        supported(TARGET)
+        supported(Engine::TARGET)
             .next_back()
             .expect("the list is not empty")
     }
@@ -336,9 +346,6 @@ impl Engine {
     }
 }
 
-/// The triple of this build.
-const TARGET: &str = env!("HOSTD_TARGET");
-
 /// wasmtime with the largest pool that can be reserved, and its number of instances. Nothing else depends on that number:
 /// compiled code is the same, and so are the components that are accepted.
 fn with_largest_pool(mut config: Config) -> Result<(wasmtime::Engine, u32), Fault> {
@@ -406,7 +413,7 @@ mod tests {
 
     #[test]
     fn an_engine_that_differs_in_anything_is_refused() {
-        let engine = Engine::new().unwrap();
+        let engine = Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let own = Engine::identity();
         engine.check_supported(&own).unwrap();
         let others = [
@@ -431,7 +438,7 @@ mod tests {
 
     #[test]
     fn x86_and_arm_share_a_cluster_from_version_15_on() {
-        let engine = Engine::new().unwrap();
+        let engine = Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let [x86, arm, mac] = [
             "x86_64-unknown-linux-gnu",
             "aarch64-unknown-linux-gnu",
@@ -462,7 +469,9 @@ mod tests {
 
     #[test]
     fn a_restore_takes_any_target_and_no_unknown_version() {
-        let engine = Engine::new().unwrap().for_restore();
+        let engine = Engine::new(&crate::sandbox::Extensions::NONE)
+            .unwrap()
+            .for_restore();
         let mut other = Engine::identity();
         other.target = "riscv64gc-unknown-linux-gnu".into();
         engine.check_supported(&other).unwrap();
@@ -473,7 +482,7 @@ mod tests {
 
     #[test]
     fn every_cluster_version_is_supported_up_to_the_newest_one_known() {
-        let engine = Engine::new().unwrap();
+        let engine = Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
         let versions = |engine: &Engine| -> Vec<u32> {
             engine.honours().iter().map(|known| known.rules).collect()
         };

@@ -25,9 +25,6 @@ use crate::Fault;
 use crate::data::keyspace::databases::Selection;
 use crate::data::keyspace::prefetch;
 use crate::data::tables::Scratch;
-use crate::logins::Logins;
-use crate::outbox::Source;
-use crate::outbox::pending::Pending;
 use crate::time::dates::Dates;
 
 /// Fuel of each host call, in addition to its bytes. It corresponds to the call's time, at one unit for each
@@ -122,8 +119,8 @@ pub(crate) struct Scope {
     pub(crate) output: Output,
     /// Whether the command has asked who calls.
     pub(crate) asked_caller: bool,
-    /// Whether the command has ended the logins of a user, even if there were none.
-    pub(crate) has_logged_user_out: bool,
+    /// Set by an import to let the command pass its plugin's [`RunCheck`](super::RunCheck).
+    pub(crate) waives_check: bool,
     /// The row of each job when the command last set its timer, by key. `None` for the job whose step it is.
     pub(crate) started_jobs: BTreeMap<Vec<u8>, Option<hostd_store::Value>>,
     /// Whether the plugin has got a handle of a resource. Its instance keeps that outside of its memory.
@@ -152,16 +149,16 @@ pub(crate) struct Task {
     pub(crate) claims: Claims,
     /// Whether errors must not name other rows, whose keys may be other people's addresses.
     pub(crate) is_for_outsider: bool,
-    /// Those of its plugin.
-    pub(crate) logins: Option<Logins>,
+    /// The key space in which the host keeps rows for its plugin.
+    pub(crate) host_space: Option<u32>,
+    /// The name of its plugin.
     pub(crate) plugin_name: Arc<str>,
-    /// Of its requests to endpoints. A callee has that of its caller.
-    pub(crate) source: Source,
+    /// Whether it may write.
     pub(crate) access: Access,
     /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
     pub(crate) migrating: bool,
-    /// Whether it runs for an ownership check, which must see each row whose values it gets.
-    pub(crate) is_checked: bool,
+    /// Whether no index may stand in for a row, because the caller wants to see each row whose values the plugin gets.
+    pub(crate) reads_whole_rows: bool,
     /// Its place in the log. A query has that of no command.
     pub(crate) revision: Revision,
     pub(crate) time: CommandTime,
@@ -179,9 +176,12 @@ pub(crate) struct Task {
     pub(crate) published: Published,
     /// `None` if the command's plugin declares no calls, and while a callee has it.
     pub(crate) nesting: Option<Box<dyn Nest>>,
-    /// Only an invariant has it.
-    pub(crate) pending: Option<Arc<Pending>>,
+    /// What the imports of [`Extensions`](super::Extensions) need for this command. Its callees get it too.
+    pub(crate) attachment: Option<Attachment>,
 }
+
+/// A value that the kernel passes on without knowing its type.
+pub(crate) type Attachment = Arc<dyn Any + Send + Sync>;
 
 /// Events that count towards a plugin's limits.
 #[derive(Clone, Copy, Default)]
@@ -203,6 +203,11 @@ pub(crate) type CallFunction =
     fn(&mut Scope, &mut Meter, Named<'_>, &Reply) -> wasmtime::Result<Outcome>;
 
 impl Task {
+    /// Its attachment, if that has this type.
+    pub(crate) fn attached<T: Any>(&self) -> Option<&T> {
+        self.attachment.as_deref()?.downcast_ref()
+    }
+
     /// A range of rows whose scan has the steps for which the cluster version takes fuel.
     pub(crate) fn span<'a>(&self, start: &'a [u8], end: &'a [u8]) -> Span<'a> {
         Span {
@@ -308,7 +313,7 @@ impl Scope {
             callees_fuel: 0,
             rows_read: Cell::new(0),
             asked_caller: false,
-            has_logged_user_out: false,
+            waives_check: false,
             started_jobs: BTreeMap::new(),
             has_new_handle: false,
             output: Output::default(),
@@ -327,7 +332,7 @@ impl Scope {
         self.declares_strict && self.task.as_deref().is_some_and(has_version)
     }
 
-    /// Whether the guards of secrets and passwords fail the running command.
+    /// Whether the guards of secrets fail the running command.
     pub(crate) fn is_guarded(&self) -> bool {
         let has_version = |task: &Task| task.cluster_version >= VERSION_GUARDS;
         self.is_strict() || self.task.as_deref().is_some_and(has_version)

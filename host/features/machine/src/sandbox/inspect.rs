@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 
 use hostd_protocol::{PluginDescription, Rejection};
-use hostd_schema::Schema;
 use wasmtime::component::Linker;
 
 use super::code::{Runnable, Unlinked};
@@ -15,67 +14,25 @@ use super::probe::Probe;
 use super::{CompileError, DescriptionProblem, Engine, PluginError, wasi};
 use crate::Fault;
 
-/// The result of inspecting a component.
-#[derive(Clone, Debug, Default)]
-pub struct Inspection {
-    /// Everything that is wrong with it. Empty if and only if a cluster accepts it and its ownership checks are valid.
-    pub problems: Vec<PluginError>,
+/// Why a component is refused.
+#[derive(Default)]
+pub(crate) struct Diagnosis {
+    /// Everything that is wrong with it.
+    pub(crate) problems: Vec<PluginError>,
     /// Its description of itself, if it can be read.
-    pub description: Option<PluginDescription>,
-    /// Its schema, if nothing is wrong.
-    pub schema: Option<Schema>,
-    /// Its invariants, if nothing is wrong.
-    pub invariants: Vec<hostd_schema::Invariant>,
-    /// Its ownership checks, if nothing is wrong.
-    pub ownership: Vec<hostd_schema::Ownership>,
-    /// Whether it keeps its memory between calls, if nothing is wrong.
-    pub keeps_memory: bool,
-    /// See [`crate::Plugin::start_warnings`].
-    pub warnings: Vec<String>,
-    /// See [`crate::Plugin::strict_advice`].
-    pub strict_advice: Option<String>,
+    pub(crate) description: Option<PluginDescription>,
 }
 
 impl Engine {
-    /// Finds everything that is wrong with a component.
-    ///
-    /// # Errors
-    /// If this process could not inspect it.
-    pub fn inspect(&self, component: &[u8]) -> Result<Inspection, Fault> {
-        let first = match self.try_compile(component) {
-            Ok(plugin) => {
-                let problem = plugin.schema_problem().or(plugin.invariants.as_ref().err());
-                let problem = problem.or(plugin.index_problem.as_ref());
-                let problem = problem.or(plugin.ownership.as_ref().err());
-                // No node refuses a password of plain text, because a released version has accepted it.
-                let schema = plugin.schema();
-                let plain_password = schema
-                    .password_warnings()
-                    .next()
-                    .filter(|_| schema.is_strict());
-                let strict_problem = plugin
-                    .strict_problem
-                    .clone()
-                    .or(plain_password)
-                    .map(PluginError::Schema);
-                let problem = problem.or(strict_problem.as_ref());
-                return Ok(Inspection {
-                    problems: problem.cloned().into_iter().collect(),
-                    schema: problem.is_none().then(|| Schema::clone(plugin.schema())),
-                    description: Some(plugin.description().clone()),
-                    invariants: plugin.invariants().to_vec(),
-                    ownership: plugin.ownership().to_vec(),
-                    keeps_memory: plugin.keeps_memory(u32::MAX),
-                    warnings: plugin.start_warnings.clone(),
-                    strict_advice: plugin.strict_advice().map(String::from),
-                });
-            }
-            Err(CompileError::Fault(fault)) => return Err(fault),
-            Err(CompileError::Plugin(problem)) => problem,
-        };
+    /// Finds everything that is wrong with a component that [`Self::try_compile`] has refused for the problem `first`.
+    pub(crate) fn diagnose(
+        &self,
+        component: &[u8],
+        first: PluginError,
+    ) -> Result<Diagnosis, Fault> {
         // A second attempt would take as long, and end alike.
         let mut found = match first {
-            PluginError::Compiler(_) => Inspection::default(),
+            PluginError::Compiler(_) => Diagnosis::default(),
             _ => self.look(component)?,
         };
         if found.problems.is_empty() {
@@ -84,8 +41,8 @@ impl Engine {
         Ok(found)
     }
 
-    fn look(&self, component: &[u8]) -> Result<Inspection, Fault> {
-        let mut found = Inspection::default();
+    fn look(&self, component: &[u8]) -> Result<Diagnosis, Fault> {
+        let mut found = Diagnosis::default();
         // If it cannot be compiled, the error of `compile` is the only problem.
         let code = match self.unlinked(component, self.trial(&|| false)) {
             Ok(code) => code,
@@ -112,7 +69,7 @@ impl Engine {
     }
 
     /// Finds problems that only a running instance shows: exports of wrong types, and the description.
-    fn run(&self, linked: &Runnable, found: &mut Inspection) -> Result<(), Fault> {
+    fn run(&self, linked: &Runnable, found: &mut Diagnosis) -> Result<(), Fault> {
         let mut probe = match sorted(Probe::new(self, linked)) {
             Ok(Ok(probe)) => probe,
             Ok(Err(rejection)) => {
@@ -145,7 +102,7 @@ impl Engine {
     }
 }
 
-impl Inspection {
+impl Diagnosis {
     /// Adds the reason why an instance does not run, but only if no other problem is known. Imports that were replaced by
     /// traps can be the reason too.
     fn does_not_run(&mut self, rejection: &Rejection) {

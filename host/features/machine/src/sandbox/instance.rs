@@ -6,12 +6,11 @@ use hostd_protocol::cluster_version::{
     VERSION_ENCODED_REPLIES, VERSION_OWN_METER, VERSION_PACKED_CALLS, VERSION_QUERIES,
     VERSION_RESET, VERSION_SHARED_BUFFER, VERSION_TRAP_FUEL,
 };
-use hostd_protocol::outbox::{self, HttpResponse};
-use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
+use hostd_protocol::{Access, Outcome, Rejection, Reply};
 use hostd_schema::Schema;
 use hostd_store::{Layers, Writes};
 use serde_bytes::ByteBuf;
-use wasmtime::component::{self, TypedFunc, WasmList};
+use wasmtime::component::{self, ComponentNamedList, Lower, TypedFunc, WasmList};
 use wasmtime::{AsContextMut as _, Store, Trap};
 
 use super::code::Runnable;
@@ -27,15 +26,13 @@ use super::reset::{self, Image, Policy};
 use super::shared_buffer::{ABSENT, PACKED_BYTES_MAX, SharedBuffer};
 use super::slots::Slot;
 use super::source_lines::SourceLines;
-use super::types::{Refused, Token, pack};
-use super::{Engine, Plugin, imports, reply};
+use super::types::{HandlerResults, Refused, Token, pack};
+use super::{Engine, Plugin, RunCheck, imports, reply};
 use crate::Fault;
 use crate::data::keyspace::databases::Selection;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::data::tables::Scratch;
 use crate::data::tables::imports::follow_references;
-use crate::logins::imports::check_logged_out;
-use crate::outbox::imports::{Response, Undelivered};
 
 /// Bytes that may be copied out of a guest for one call, so that a list whose items all point at
 /// the same memory cannot become gigabytes here. Fixed by the cluster version.
@@ -71,7 +68,7 @@ pub(crate) struct Finished {
     pub(super) callees_fuel: u64,
     /// With those of its callees. No outcome depends on it.
     pub(crate) rows_read: u64,
-    /// Empty unless an ownership check has run it.
+    /// Empty unless its task [reads whole rows](Task::reads_whole_rows).
     pub(crate) cursors: Vec<hostd_query::MadeCursor>,
     /// Whether it has failed in a way that ends the whole command, if it is a nested call.
     pub(super) is_fatal: bool,
@@ -97,24 +94,11 @@ impl Finished {
             self.messages.push(Message::reason(&reason));
         }
     }
-
-    /// Fails the call for a mistake that shows only at its end.
-    #[cold]
-    pub(crate) fn trap(&mut self, message: impl Into<String>) {
-        self.outcome = Ok(Err(Rejection::new(
-            hostd_protocol::RejectionCode::Trapped,
-            message,
-        )));
-        self.writes.clear();
-        self.events.clear();
-    }
 }
 
 pub(super) type CallParameters<'a> = (&'a str, &'a [&'a [u8]]);
 type PackedParameters<'a> = (bool, &'a [u8]);
 pub(super) type CallResults = (Result<Vec<Token>, Refused>,);
-
-pub(super) type RespondParameters = (String, Vec<u8>, Result<Response, Undelivered>);
 
 pub(super) type StepResults = (Result<Option<Vec<u8>>, Refused>,);
 pub(super) type PairParameters = (u32, Arc<[u8]>, Arc<[u8]>);
@@ -174,10 +158,8 @@ pub(crate) struct Instance {
     encodes_replies: bool,
     /// Whether it may do so although it keeps its memory.
     encodes_when_keeping: bool,
-    /// Whether the plugin has both logins and passwords.
-    has_accounts: bool,
-    wake: TypedFunc<(Vec<u8>,), (Result<(), Refused>,)>,
-    respond: Option<TypedFunc<RespondParameters, (Result<(), Refused>,)>>,
+    check: Option<RunCheck>,
+    wake: TypedFunc<(Vec<u8>,), HandlerResults>,
     migrate: TypedFunc<(u32, Vec<u8>), StepResults>,
     migrate_key: TypedFunc<PairParameters, PairResults>,
     /// Reused for packing calls.
@@ -201,7 +183,8 @@ impl Instance {
     pub(super) fn new(
         engine: &Engine,
         slot: Slot,
-        (plugin, cluster_version): (&Plugin, u32),
+        plugin: &Plugin,
+        cluster_version: u32,
         memory_bytes: u64,
         fuel: u64,
     ) -> Result<Result<Self, Rejection>, Fault> {
@@ -226,7 +209,6 @@ impl Instance {
                 call_in_buffer: instance.get_typed_func(&mut store, "call-in-buffer").ok(),
                 take_result: instance.get_typed_func(&mut store, "take-result").ok(),
                 wake: instance.get_typed_func(&mut store, "wake")?,
-                respond: instance.get_typed_func(&mut store, "respond").ok(),
                 migrate: instance.get_typed_func(&mut store, "migrate")?,
                 migrate_key: instance.get_typed_func(&mut store, "migrate-key")?,
                 start_fuel: fuel - store.fuel_left(),
@@ -246,7 +228,7 @@ impl Instance {
                 encodes_when_keeping: plugin.encodes_when_keeping
                     && cluster_version >= VERSION_QUERIES,
                 encodes_replies: false,
-                has_accounts: plugin.imports.has("logins") && plugin.schema.has_passwords(),
+                check: plugin.check,
                 calls: 0,
                 poisoned: false,
                 slot,
@@ -369,23 +351,20 @@ impl Instance {
         })
     }
 
-    /// Runs the handler of a response.
-    pub(crate) fn respond(
+    /// Runs an optional export that has no reply. `bytes` is the size of its parameters. The outcome is `missing` if the plugin
+    /// lacks it.
+    pub(crate) fn handle<P: ComponentNamedList + Lower>(
         &mut self,
         task: Box<Task>,
-        (handler, context): (String, Vec<u8>),
-        outcome: Result<HttpResponse, outbox::Undelivered>,
+        export: &str,
+        parameters: P,
+        bytes: usize,
+        missing: fn() -> Rejection,
     ) -> Finished {
-        let function = self.respond;
-        let outcome = outcome.map(Response::from).map_err(Undelivered::from);
-        let handed = handler.len() + context.len() + outcome.as_ref().map_or(0, Response::bytes);
-        self.run(task, lowered(handed), |Self { store, .. }| {
-            let Some(function) = function else {
-                let message = "this version of the plugin has no handlers for responses";
-                return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
-            };
-            let (result,) = function.call(store, (handler, context, outcome))?;
-            Ok(outcome_of(result))
+        let function = (self.exports).get_typed_func::<P, HandlerResults>(&mut self.store, export);
+        self.run(task, lowered(bytes), |Self { store, .. }| match function {
+            Ok(function) => Ok(outcome_of(function.call(store, parameters)?.0)),
+            Err(_) => Ok(Err(missing())),
         })
     }
 
@@ -580,8 +559,8 @@ impl Instance {
                 Err(error) => Err(error),
             };
         }
-        if self.has_accounts && matches!(result, Ok(Ok(_))) {
-            result = match check_logged_out(self.store.data_mut(), &self.schema) {
+        if let (Some(check), Ok(Ok(_))) = (self.check, &result) {
+            result = match check(self.store.data_mut(), &self.schema) {
                 Ok(checked) => result.map(|outcome| checked.and(outcome)),
                 Err(fault) => Err(fault.into()),
             };
@@ -605,7 +584,7 @@ impl Instance {
         let mut events = std::mem::take(&mut scope.events);
         let callees_fuel = std::mem::take(&mut scope.callees_fuel);
         let asked_caller = std::mem::take(&mut scope.asked_caller);
-        scope.has_logged_user_out = false;
+        scope.waives_check = false;
         scope.started_jobs.clear();
         let is_fatal = result.as_ref().is_err_and(|error| !is_recoverable(error));
         let outcome = result.or_else(|error| {

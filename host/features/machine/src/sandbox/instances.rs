@@ -96,8 +96,15 @@ impl Blueprint<'_> {
 
     fn make(self, engine: &Engine, slot: Slot) -> Taken {
         let (memory_bytes, fuel) = (self.limits.memory_bytes_max, self.limits.fuel_per_command);
-        let plugin = (self.plugin, self.cluster_version);
-        Ok(Instance::new(engine, slot, plugin, memory_bytes, fuel)?.map(Box::new))
+        Ok(Instance::new(
+            engine,
+            slot,
+            self.plugin,
+            self.cluster_version,
+            memory_bytes,
+            fuel,
+        )?
+        .map(Box::new))
     }
 }
 

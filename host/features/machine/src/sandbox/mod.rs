@@ -17,7 +17,8 @@
 //! | `instances`, `instance_pool` | where commands and queries get instances; idle ones for the next query |
 //! | `slots`, `address_space` | how many instances there can be, and which of them get a slot first |
 //! | `host` | what one command works on, and its fuel |
-//! | `imports`, `wasi` | the functions that a plugin can call; those of a feature are in its folder |
+//! | `imports`, `wasi` | the functions that a plugin can call; those of `data` and `time` are in these folders |
+//! | `extensions` | the imports and exports that the features above the kernel add |
 //! | `errors`, `source_lines` | tells rejections from faults; where in its source a plugin has stopped |
 //!
 //! It must not know: the log, sessions, access rules, which plugins a cluster has.
@@ -33,6 +34,7 @@ mod compiler;
 mod config;
 mod engine;
 pub(crate) mod errors;
+mod extensions;
 mod features;
 pub(crate) mod host;
 mod imports;
@@ -67,9 +69,11 @@ pub use compile::is_name;
 pub use compiler::serve_as_compiler;
 pub use engine::Engine;
 pub(crate) use errors::out_of_fuel;
+pub(crate) use extensions::Extensions;
+pub(crate) use extensions::{Handler, Import, Keeper, RunCheck};
 pub use host::Event;
-pub(crate) use host::{CommandTime, Published, Task, TimeUse};
-pub use inspect::Inspection;
+pub(crate) use host::{Attachment, CommandTime, Published, Task, TimeUse};
+pub(crate) use inspect::Diagnosis;
 pub(crate) use instance::{Finished, GuestPair, Instance};
 pub(crate) use instance_pool::InstancePool;
 pub(crate) use instances::{Blueprint, Instances, LogInstances, QueryInstances};
@@ -85,4 +89,4 @@ pub(crate) use shapes::Shape;
 pub(crate) use slots::Purpose;
 pub(crate) use target::Named;
 pub use usage_metrics::UsageMetrics;
-pub(crate) use usage_metrics::{CommandUsage, Counters};
+pub(crate) use usage_metrics::{CommandUsage, Counters, Sample};

@@ -23,7 +23,6 @@ use super::target::Named;
 use super::{CommandUsage, ReplyBudget};
 use crate::data::keyspace::databases::{Database, Selection};
 use crate::data::keyspace::prefetch::KeyPatterns;
-use crate::logins::Logins;
 
 /// How many calls can be inside each other, below the command itself. Fixed by the cluster version.
 pub const CALL_DEPTH_MAX: usize = 4;
@@ -60,7 +59,7 @@ pub(crate) struct Callee<'a> {
     /// As they are in the state.
     pub(crate) databases: &'a Arc<[Database]>,
     pub(crate) database: u32,
-    pub(crate) logins: Option<Logins>,
+    pub(crate) host_space: Option<u32>,
     pub(crate) spec: &'a CommandSpec,
     pub(crate) key_patterns: &'a KeyPatterns,
     /// For the callee's import `caller`.
@@ -97,7 +96,7 @@ pub(crate) struct Writer {
     published: Published,
 }
 
-/// A call, for the recorder.
+/// A call, for the observer.
 pub(crate) struct Traced {
     /// 1 for a call that the command itself makes.
     pub(crate) depth: usize,
@@ -281,12 +280,11 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         caller: callee.identity.clone(),
         claims: Claims::default(),
         is_for_outsider: caller.is_for_outsider,
-        logins: callee.logins,
+        host_space: callee.host_space,
         plugin_name: Arc::clone(callee.name),
-        source: caller.source,
         access: callee.spec.description().access,
         migrating: false,
-        is_checked: false,
+        reads_whole_rows: false,
         revision: caller.revision,
         time: caller.time.clone(),
         generator: caller.generator.for_call(nesting.calls),
@@ -301,7 +299,7 @@ fn task_for(caller: &mut Task, callee: &Callee<'_>, fuel_max: u64) -> Task {
         },
         messages: super::Messages::Dropped,
         nesting: Some(nesting),
-        pending: None,
+        attachment: caller.attachment.clone(),
     }
 }
 

@@ -1,7 +1,8 @@
 //! A compiled plugin.
 
+use std::any::Any;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hostd_protocol::Claims;
 use hostd_protocol::PluginDescription;
@@ -11,13 +12,11 @@ use hostd_protocol::cluster_version::{
 };
 use hostd_query::Queries;
 use hostd_schema::steps::Steps;
-use hostd_schema::{
-    CommandSpec, Invariant, Language, Layouts, Leaks, Ownership, Schema, Secrets, Settings,
-};
+use hostd_schema::{CommandSpec, Invariant, Language, Layouts, Leaks, Schema, Secrets, Settings};
 
 use super::code::Runnable;
 use super::imports::Imports;
-use super::{Parts, PluginError, Shape, compat, reset, unsupported};
+use super::{Parts, PluginError, RunCheck, Shape, compat, reset, unsupported};
 
 /// A validated and compiled component.
 #[derive(Clone)]
@@ -33,8 +32,10 @@ pub struct Plugin {
     pub(crate) settings: Arc<Settings>,
     /// Older cluster versions ignore them, so a plugin with wrong ones still compiles.
     pub(crate) invariants: Result<Vec<Invariant>, PluginError>,
-    /// No cluster version refuses wrong ones. The tools that build or check a plugin do.
-    pub(crate) ownership: Result<Vec<Ownership>, PluginError>,
+    /// The JSON of its schema as it exports it, or empty.
+    pub(super) exported: Arc<str>,
+    /// See [`Self::derived`].
+    pub(super) derived: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
     /// The named steps of its migrations.
     pub(crate) steps: Arc<Steps>,
     pub(super) layouts: Arc<Layouts>,
@@ -54,8 +55,11 @@ pub struct Plugin {
     /// The counters, cells, maps and lists that it is known to use, such as `Counter next`. No
     /// outcome depends on them.
     pub(crate) collections: BTreeSet<String>,
-    /// Why it cannot have logins. It is refused for that only by a cluster version that knows the import.
-    pub(crate) login_problem: Option<String>,
+    /// Whether it imports the interface of the [`Keeper`](super::Keeper).
+    pub(crate) has_host_space: bool,
+    /// Why it cannot have that. It is refused for that only by a cluster version that knows the import.
+    pub(crate) keeper_problem: Option<String>,
+    pub(super) check: Option<RunCheck>,
     /// Whether it imports `zones`, or has a schedule in one.
     pub(crate) needs_zones: bool,
     pub(super) shapes: Vec<Shape>,
@@ -63,9 +67,9 @@ pub struct Plugin {
     pub(super) database_count: u32,
     /// In the order of the description.
     pub(super) commands: Vec<Arc<CommandSpec>>,
-    /// Whether it imports `caller` or `logins`.
+    /// Whether it imports `caller`, or has a host space.
     pub(super) asks_caller: bool,
-    /// Whether it imports `claims` or `logins`.
+    /// Whether it imports `claims`, or has a host space.
     pub(super) asks_claims: bool,
     pub(super) memory: reset::Policy,
     /// What it has said about its own initialisation.
@@ -109,19 +113,10 @@ impl Plugin {
         self.invariants.as_deref().unwrap_or_default()
     }
 
-    /// Its ownership checks, in their declared order.
-    pub fn ownership(&self) -> &[Ownership] {
-        self.ownership.as_deref().unwrap_or_default()
-    }
-
-    /// Advice for the author of a plugin with tables or routes that is not strict.
-    pub fn strict_advice(&self) -> Option<&'static str> {
-        let schema = &self.schema;
-        let has_uses = !schema.tables.is_empty() || schema.routes().next().is_some();
-        (has_uses && !schema.is_strict()).then_some({
-            "the plugin's schema lacks `strict`, so likely mistakes are only warnings; run `hostctl plugin sdk`, or without an SDK \
-             see docs/reference/schema.md"
-        })
+    /// What a feature reads of the schema's JSON, beyond the kernel. It is read once, so all callers must ask for the same type.
+    pub(crate) fn derived<T: Any + Send + Sync>(&self, read: impl FnOnce(&str) -> T) -> &T {
+        let derived = self.derived.get_or_init(|| Box::new(read(&self.exported)));
+        derived.downcast_ref().expect("only one type is derived")
     }
 
     /// The language in which advice names its code.

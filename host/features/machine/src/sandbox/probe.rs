@@ -8,21 +8,25 @@ use wasmtime::component::{ComponentNamedList, Instance, Lift, Lower};
 use super::Engine;
 use super::code::Runnable;
 use super::errors::{blame_plugin, sort};
+use super::extensions::Handler;
 use super::host::HostState;
 use super::instance::{
-    CallParameters, CallResults, PairParameters, PairResults, RespondParameters, StepResults,
-    instantiate, new_store,
+    CallParameters, CallResults, PairParameters, PairResults, StepResults, instantiate, new_store,
 };
 use super::meter::Stack;
 use super::slots::{Purpose, Slot};
-use super::types::{Description, Refused};
+use super::types::{Description, HandlerResults};
 
 /// Limits for the code that runs meanwhile.
 const FUEL: u64 = 50_000_000;
 const MEMORY_BYTES: u64 = 64 << 20;
 
+/// An export with how its type differs from the expected one.
+type Mistyped = (&'static str, wasmtime::Error);
+
 /// A fresh instance.
 pub(super) struct Probe {
+    handler: Option<&'static Handler>,
     store: Store<HostState>,
     instance: Instance,
     stack: Stack,
@@ -63,6 +67,7 @@ impl Probe {
         let (mut store, mut stack) = (new_store(code, MEMORY_BYTES, FUEL), Stack::new()?);
         let instance = stack.run(|| instantiate(code, &mut store));
         Ok(Self {
+            handler: engine.extensions.handler.as_ref(),
             instance: with_standard_error(&mut store, instance)?,
             store,
             stack,
@@ -75,25 +80,30 @@ impl Probe {
     }
 
     /// The exports that have other types than the world's, or are missing, each with how it differs.
-    pub(super) fn mistyped_exports(&mut self) -> Vec<(&'static str, wasmtime::Error)> {
+    pub(super) fn mistyped_exports(&mut self) -> Vec<Mistyped> {
         let looked_up = [
             self.mistyped::<CallParameters<'_>, CallResults>("apply"),
             self.mistyped::<CallParameters<'_>, CallResults>("query"),
-            self.mistyped::<(Vec<u8>,), (Result<(), Refused>,)>("wake"),
+            self.mistyped::<(Vec<u8>,), HandlerResults>("wake"),
             self.mistyped::<(u32, Vec<u8>), StepResults>("migrate"),
             self.mistyped::<PairParameters, PairResults>("migrate-key"),
             self.mistyped::<(), (Description,)>("describe"),
         ];
-        // Older cluster versions accept any export of this name, and none of their plugins imports `typed`.
-        let respond = (self.store.data().is_typed && self.has("respond"))
-            .then(|| self.mistyped::<RespondParameters, (Result<(), Refused>,)>("respond"));
-        looked_up.into_iter().chain(respond).flatten().collect()
+        // Older cluster versions accept any export of its name, and none of their plugins imports `typed`.
+        let handler = (self.handler).filter(|it| self.store.data().is_typed && self.has(it.name));
+        let handler = handler.and_then(|it| {
+            Some((
+                it.name,
+                (it.mistyped)(&mut self.store, self.instance, it.name)?,
+            ))
+        });
+        looked_up.into_iter().chain([handler]).flatten().collect()
     }
 
     fn mistyped<P: ComponentNamedList + Lower, R: ComponentNamedList + Lift>(
         &mut self,
         name: &'static str,
-    ) -> Option<(&'static str, wasmtime::Error)> {
+    ) -> Option<Mistyped> {
         let function = self.instance.get_typed_func::<P, R>(&mut self.store, name);
         Some((name, function.err()?))
     }

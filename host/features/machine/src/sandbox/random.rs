@@ -1,7 +1,7 @@
 //! The random numbers of commands: PCG (O'Neill, "PCG: A Family of Simple Fast Space-Efficient Statistically Good
 //! Algorithms for Random Number Generation", 2014), seeded anew for every command.
 //!
-//! PCG's state can be computed from its output. So cryptographic bytes and the tokens of logins are BLAKE3 of the same seed, each under
+//! PCG's state can be computed from its output. So cryptographic bytes and tokens are BLAKE3 of the same seed, each under
 //! a context of its own. No output of one of the three tells anything about another.
 
 use rand_core::{Rng, SeedableRng};
@@ -96,7 +96,7 @@ impl Generator {
         self.derive("hostd cryptographic bytes", self.draws, buffer);
     }
 
-    /// The bytes of a login's token. They do not depend on other draws, so a dry run of another version makes the same token.
+    /// The bytes of a token. They do not depend on other draws, so a dry run of another version makes the same token.
     pub(crate) fn token(&mut self) -> [u8; 32] {
         let mut token = [0; 32];
         self.tokens += 1;

@@ -196,6 +196,9 @@ impl From<protocol::Rejection> for Refused {
     }
 }
 
+/// What an export without a reply returns.
+pub(super) type HandlerResults = (Result<(), Refused>,);
+
 /// Appends bytes after their length, as `scan` and `call-packed` have them.
 pub(crate) fn pack(buffer: &mut Vec<u8>, bytes: &[u8]) {
     // Keys, values and arguments are bounded far below 4 GiB.

@@ -14,6 +14,7 @@ use hostd_protocol::profile::{PluginProfile, Usage};
 use parking_lot::Mutex;
 
 use super::instance::Finished;
+use hostd_protocol::Rejection;
 
 /// Handlers of one plugin that are counted by name. A plugin can make up any number of names.
 const HANDLERS_MAX: usize = 64;
@@ -101,6 +102,17 @@ impl Counters {
     /// Counts a run of the plugin's code.
     #[inline]
     pub(crate) fn add_run(&self, finished: &Finished) {
+        self.add_cost(finished);
+        let rejection = finished
+            .outcome
+            .as_ref()
+            .ok()
+            .and_then(|it| it.as_ref().err());
+        self.add_effects(finished.writes.len(), rejection);
+    }
+
+    #[inline]
+    pub(crate) fn add_cost(&self, finished: &Finished) {
         self.add(&self.runs, 1);
         self.add(
             &self.own_fuel,
@@ -108,9 +120,12 @@ impl Counters {
         );
         self.add(&self.callees_fuel, finished.callees_fuel);
         self.add(&self.rows_read, finished.rows_read);
-        self.add(&self.rows_written, finished.writes.len() as u64);
-        if matches!(&finished.outcome, Ok(Err(rejection)) if rejection.code == RejectionCode::Trapped)
-        {
+    }
+
+    #[inline]
+    pub(crate) fn add_effects(&self, rows_written: usize, rejection: Option<&Rejection>) {
+        self.add(&self.rows_written, rows_written as u64);
+        if rejection.is_some_and(|it| it.code == RejectionCode::Trapped) {
             self.add(&self.traps, 1);
         }
     }

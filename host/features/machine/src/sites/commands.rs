@@ -49,13 +49,13 @@ impl Machine {
             );
             return Ok(Err(Rejection::new(RejectionCode::TooLarge, message)));
         }
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         let mut upkeep = Upkeep::of(layers)?;
         if upkeep.uploaded_bytes + bytes as u64 > UPLOADED_BYTES_MAX {
             let message = "unfinished deploys have left 1 GiB of pages; deploy again in an hour, when these are deleted";
             return Ok(Err(Rejection::new(RejectionCode::NoSpace, message)));
         }
-        if layers.overlay_bytes() > self.state.limits.overlay_bytes_max {
+        if layers.overlay_bytes() > self.kernel.state.limits.overlay_bytes_max {
             let message =
                 "too much was changed since the last checkpoint; go on after the next one";
             return Ok(Err(Rejection::new(RejectionCode::NoSpace, message)));
@@ -89,7 +89,7 @@ impl Machine {
         publication: &Publication,
     ) -> Result<Outcome, Fault> {
         let (plugin, component) = (&publication.plugin, publication.component);
-        let (layers, mut digest) = (&mut self.state.layers, None);
+        let (layers, mut digest) = (&mut self.kernel.state.layers, None);
         if let Some(site) = &publication.site {
             if let Err(problem) = site.check() {
                 return Ok(Err(Rejection::new(RejectionCode::InvalidArgument, problem)));
@@ -103,7 +103,12 @@ impl Machine {
             layers.set_value(key, site, moment.revision);
         }
         let mut releases = Releases::of(layers, plugin)?.unwrap_or_default();
-        let active = self.state.catalogue.record(plugin).and_then(|it| it.active);
+        let active = self
+            .kernel
+            .state
+            .catalogue
+            .record(plugin)
+            .and_then(|it| it.active);
         if active == Some(component) {
             releases.waiting = None;
             releases.serve(component, digest, moment.now);
@@ -120,9 +125,14 @@ impl Machine {
 
     /// The reply describes the site that is served from now on.
     fn roll_back_site(&mut self, moment: &Moment<'_>, plugin: &str) -> Result<Outcome, Fault> {
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         let mut releases = Releases::of(layers, plugin)?.unwrap_or_default();
-        let active = self.state.catalogue.record(plugin).and_then(|it| it.active);
+        let active = self
+            .kernel
+            .state
+            .catalogue
+            .record(plugin)
+            .and_then(|it| it.active);
         let mut earlier = releases.all.iter().rev().skip(1);
         let Some((component, site)) =
             earlier.find_map(|it| Some((it.component, it.site?)).filter(|it| Some(it.0) == active))
@@ -141,7 +151,7 @@ impl Machine {
     /// Drops the releases that are no longer kept, and then the lists and pieces that no release has and no rollback needs.
     fn sweep_sites(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
         let mut sites = self.remembered_sites()?;
-        let (state, now) = (&mut self.state, moment.now);
+        let (state, now) = (&mut self.kernel.state, moment.now);
         let layers: &Layers = &state.layers;
         let (mut writes, mut upkeep) = (Writes::new(), Upkeep::default());
         for key in keys(layers, Kind::Releases)? {

@@ -16,6 +16,7 @@ use hostd_store::{Key, Layers, Table, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
+use crate::state::VersionChange;
 use crate::time::Moment;
 
 /// The kinds of rows of [`Table::Site`]. Each is the first byte of its keys.
@@ -168,7 +169,7 @@ fn missing(layers: &Layers, site: &Site) -> Result<Vec<Digest>, Fault> {
 
 /// Serves the site of a version that takes over: the one deployed with it, or the one that it had last. Any other version keeps
 /// the present site.
-pub(crate) fn follow_version(
+fn follow_version(
     layers: &mut Layers,
     moment: &Moment<'_>,
     plugin: &str,
@@ -185,17 +186,27 @@ pub(crate) fn follow_version(
     releases.save(layers, moment, plugin)
 }
 
-/// Has the site of a version deleted that is no longer kept for a rollback.
-pub(crate) fn forget_version(
+/// Follows what the kernel has done to the versions of a plugin.
+pub(crate) fn follow(
     layers: &mut Layers,
     moment: &Moment<'_>,
     plugin: &str,
+    change: VersionChange,
 ) -> Result<(), Fault> {
+    match change {
+        VersionChange::Activated(component) => follow_version(layers, moment, plugin, component),
+        VersionChange::Forgotten => forget_version(layers, moment, plugin),
+        VersionChange::Purged => forget(layers, moment, plugin),
+    }
+}
+
+/// Has the site of a version deleted that is no longer kept for a rollback.
+fn forget_version(layers: &mut Layers, moment: &Moment<'_>, plugin: &str) -> Result<(), Fault> {
     Releases::of(layers, plugin)?.map_or(Ok(()), |_| sweep_soon(layers, moment))
 }
 
 /// Forgets the sites of a plugin that is purged.
-pub(crate) fn forget(layers: &mut Layers, moment: &Moment<'_>, plugin: &str) -> Result<(), Fault> {
+fn forget(layers: &mut Layers, moment: &Moment<'_>, plugin: &str) -> Result<(), Fault> {
     if Releases::of(layers, plugin)?.is_none() {
         return Ok(());
     }

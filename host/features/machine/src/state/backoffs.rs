@@ -49,10 +49,11 @@ impl<'a> Kind<'a> {
         Self { sort, name }
     }
 
-    pub(crate) fn of_response(schema: &'a Schema, handler: &str) -> Self {
+    /// That of a [`Cause::Handler`](crate::observer::Cause::Handler).
+    pub(crate) fn of_handler(schema: &'a Schema, sort: &'static str, handler: &str) -> Self {
         let declared = schema.handlers.iter().find(|it| it.name == handler);
         Self {
-            sort: "response",
+            sort,
             name: declared.map_or("*", |it| &it.name),
         }
     }

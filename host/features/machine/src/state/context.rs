@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
-use hostd_protocol::{Limits, Revision};
+use hostd_protocol::{Limits, Rejection};
 use hostd_store::{REUSED_WRITES_MAX, Sizes, Span, Writes, prefix_end, space_prefix};
 
 use super::backoffs::Backoffs;
 use super::system::{Dropping, System};
-use super::{Counted, Lendable, State};
+use super::{Counted, Lendable, State, VersionChange};
 use crate::Fault;
-use crate::bulk::KeptRows;
+use crate::data::kept::KeptRows;
 use crate::data::keyspace::databases::Database;
 use crate::data::keyspace::usage::{self, Usage, Usages};
 use crate::data::tables::indexes;
-use crate::outbox::OutboxVersion;
+use crate::observer::{Label, Observer};
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::migrations::Migrations;
-use crate::replay::deferred::Trail;
+use crate::sandbox::Message;
 use crate::time::Moment;
 use crate::time::dates::Dates;
 use crate::time::timers::Front;
@@ -31,8 +31,7 @@ const DROP_ROWS: usize = 2_000;
 pub(crate) struct Context<'a> {
     pub(crate) moment: Moment<'a>,
     pub(crate) cluster_version: u32,
-    /// Whether the command is replayed on a copy, which writes nothing to the node's log.
-    pub(crate) is_replay: bool,
+    pub(crate) observer: &'a mut Observer,
     pub(crate) limits: &'a Limits,
     /// Rows of key spaces and timers must be written with [`Self::write`], which counts them.
     pub(crate) layers: &'a mut Lendable,
@@ -42,9 +41,8 @@ pub(crate) struct Context<'a> {
     timers: &'a mut Front,
     undelayed: &'a mut Front,
     failed: &'a mut Groups,
-    outbox: &'a mut OutboxVersion,
     spare: &'a mut Option<Box<Counted>>,
-    trail: &'a mut Option<Trail>,
+    version_changes: &'a mut Vec<(String, VersionChange)>,
 }
 
 /// What features keep in memory beside their rows.
@@ -61,12 +59,12 @@ impl State {
         &'a mut self,
         moment: Moment<'a>,
         cluster_version: u32,
-        is_replay: bool,
+        observer: &'a mut Observer,
     ) -> (Context<'a>, Parts<'a>) {
         let context = Context {
             moment,
             cluster_version,
-            is_replay,
+            observer,
             limits: &self.limits,
             layers: &mut self.layers,
             system: &mut self.system,
@@ -75,9 +73,8 @@ impl State {
             timers: &mut self.timers,
             undelayed: &mut self.undelayed.front,
             failed: &mut self.failed,
-            outbox: &mut self.outbox,
             spare: &mut self.spare,
-            trail: &mut self.trail,
+            version_changes: &mut self.version_changes,
         };
         let parts = Parts {
             catalogue: &mut self.catalogue,
@@ -86,17 +83,6 @@ impl State {
             backoffs: &mut self.backoffs,
         };
         (context, parts)
-    }
-
-    /// As [`Context::write`], which needs only the revision of its moment.
-    pub(crate) fn write(&mut self, writes: Writes, revision: Revision) -> Result<(), Fault> {
-        let (now, version) = (self.system.running.time, self.system.cluster_version());
-        let moment = Moment {
-            revision,
-            now,
-            seed: &[0; 16],
-        };
-        self.split(moment, version, false).0.write(writes)
     }
 }
 
@@ -111,9 +97,9 @@ impl Context<'_> {
             timers: self.timers,
             undelayed: self.undelayed,
             failed: self.failed,
-            outbox: self.outbox,
             spare: self.spare,
-            trail: self.trail,
+            version_changes: self.version_changes,
+            observer: self.observer,
             ..*self
         }
     }
@@ -135,8 +121,26 @@ impl Context<'_> {
         self.system.running.fuel += fuel;
     }
 
-    pub(crate) fn has_had_endpoints(&self) -> bool {
-        self.outbox.settings != 0
+    pub(crate) fn note_version_change(&mut self, plugin: &str, change: VersionChange) {
+        self.version_changes.push((plugin.to_owned(), change));
+    }
+
+    /// Keeps the messages of a run in the plugin's logs, and its rejection if that is a failure.
+    pub(crate) fn log(
+        &self,
+        catalogue: &Catalogue,
+        label: Label<'_>,
+        messages: Vec<Message>,
+        rejection: Option<&Rejection>,
+    ) {
+        (self.observer).log(
+            catalogue,
+            self.dates(),
+            &self.moment,
+            label,
+            messages,
+            rejection,
+        );
     }
 
     pub(crate) fn failed(&self) -> &Groups {
@@ -162,11 +166,10 @@ impl Context<'_> {
 
     /// Makes writes of the machine itself part of the state. No quota applies to them.
     pub(crate) fn write(&mut self, writes: Writes) -> Result<(), Fault> {
-        if let Some(trail) = self.trail {
-            trail.note(self.layers, &writes, self.moment.revision, true)?;
-        }
+        (self.observer).merges(self.layers, &writes, self.moment.revision, true)?;
         let counted = self.count(&writes)?;
-        self.merge(writes, counted)
+        self.merge(writes, counted);
+        Ok(())
     }
 
     /// Finds out what writes change.
@@ -185,19 +188,19 @@ impl Context<'_> {
     }
 
     /// Why writes exceed the quota of a plugin, if they do. `databases` has its databases before and after them, and
-    /// `logins` is the key space of its logins.
+    /// `host_space` counts with them.
     pub(crate) fn over_quota(
         &self,
         counted: &Counted,
         databases: [&[Database]; 2],
-        logins: Option<u32>,
+        host_space: Option<u32>,
         limits: &Limits,
     ) -> Option<String> {
         // Rows that a table has left behind would count twice. Until they are gone, moved tables have their own quota.
         let counts_moved = !*self.has_sweeps;
         let shared = databases.map(|all| {
             move |number, usage| {
-                if logins == Some(number) {
+                if host_space == Some(number) {
                     return Some(usage);
                 }
                 all.iter().find_map(|one: &Database| {
@@ -208,7 +211,7 @@ impl Context<'_> {
         });
         // A single database has a quota for each of its numbers.
         let is_shared = databases[0].len() > 1
-            || logins.is_some()
+            || host_space.is_some()
             || !databases[0][0].moved.is_empty()
             || databases[0] != databases[1];
         let shared = is_shared.then_some(shared);
@@ -217,30 +220,28 @@ impl Context<'_> {
 
     /// Makes writes part of the state.
     #[inline]
-    pub(crate) fn merge(&mut self, writes: Writes, counted: Box<Counted>) -> Result<(), Fault> {
+    pub(crate) fn merge(&mut self, writes: Writes, counted: Box<Counted>) {
+        assert_eq!(counted.old.len(), writes.len(), "other writes were counted");
         if !counted.keeps_sizes {
-            self.note(&writes, &counted)?;
+            self.note(&writes, &counted);
         }
         self.layers
             .merge_over(&counted.old, writes, self.moment.revision);
         if counted.old.capacity() <= REUSED_WRITES_MAX {
             *self.spare = Some(counted);
         }
-        Ok(())
     }
 
     /// Updates what follows from the sizes of rows, and from the machine's own rows.
-    fn note(&mut self, writes: &Writes, counted: &Counted) -> Result<(), Fault> {
+    fn note(&mut self, writes: &Writes, counted: &Counted) {
         let usages = &mut self.system.running.usage;
         usages.extend(counted.usage.iter().copied());
         self.sizes.note(writes, &counted.old);
         self.timers.note(writes);
         self.undelayed.note(writes);
-        self.outbox.note(writes)?;
         if self.failed.note(writes, &counted.old) {
             self.failed.save(self.layers, self.moment.revision);
         }
-        Ok(())
     }
 
     /// Deletes these key spaces in the background.

@@ -10,15 +10,13 @@ pub(crate) mod system;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Weak};
 
-use hostd_protocol::cluster_version::{VERSION_CLIENT_RULES, VERSION_END_USERS, VERSION_SCHEMA};
-use hostd_protocol::{Limits, Policy, TimeNs};
+use hostd_protocol::cluster_version::{VERSION_END_USERS, VERSION_SCHEMA};
+use hostd_protocol::{Limits, TimeNs};
 use hostd_store::{Base, Checkpoint, Layers, Old, Sizes, Table};
 
-use crate::bulk::KeptRows;
+use crate::data::kept::KeptRows;
 use crate::data::keyspace::usage::Usage;
 use crate::data::tables::indexes;
-use crate::erasure::Rounds;
-use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::migrations::{self, Migrations};
 use crate::plugins::writers::NotedShapes;
@@ -45,11 +43,9 @@ pub(crate) struct State {
     pub(crate) sessions: Sessions,
     pub(crate) catalogue: Arc<Catalogue>,
     pub(crate) limits: Arc<Limits>,
-    pub(crate) policy: Arc<Policy>,
     /// Migrations that are going on.
     pub(crate) migrations: Arc<Migrations>,
     pub(crate) kept: Arc<KeptRows>,
-    pub(crate) erasure: Arc<Rounds>,
     /// Whether entries of dropped indexes are still to be deleted.
     pub(crate) has_sweeps: bool,
     pub(crate) timers: Front,
@@ -61,8 +57,6 @@ pub(crate) struct State {
     pub(crate) first_timer: Option<TimeNs>,
     /// When the first timer can fire. A backoff makes that later.
     pub(crate) next_timer: Option<TimeNs>,
-    /// A copy of its row.
-    pub(crate) outbox: OutboxVersion,
     /// The sizes of tables and indexes. They are this node's own.
     pub(crate) sizes: Sizes,
     /// The catalogue whose tables `sizes` tracks.
@@ -70,8 +64,19 @@ pub(crate) struct State {
     pub(crate) noted_shapes: NotedShapes,
     /// Memory that one commit leaves for the next.
     spare: Option<Box<Counted>>,
-    /// Only while a replay applies an entry.
-    pub(crate) trail: Option<crate::replay::deferred::Trail>,
+    /// What has happened to the versions of plugins, by their names. The caller of the kernel takes these before the entry ends.
+    pub(crate) version_changes: Vec<(String, VersionChange)>,
+}
+
+/// A change of the versions of a plugin, for features that keep rows for each version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum VersionChange {
+    /// The component with this digest has taken over.
+    Activated([u8; 32]),
+    /// A version is no longer kept for a rollback.
+    Forgotten,
+    /// The plugin is removed with all its data.
+    Purged,
 }
 
 /// Where the search for a timer that no backoff delays goes on. It is this node's own, and changes no result.
@@ -134,17 +139,6 @@ impl Counted {
 }
 
 impl State {
-    /// Checks the access rules for a call.
-    pub(crate) fn authorize(
-        &self,
-        identity: &str,
-        spec: &hostd_schema::CommandSpec,
-        arguments: &[serde_bytes::ByteBuf],
-    ) -> Result<(), hostd_protocol::Rejection> {
-        let version = self.system.cluster_version();
-        crate::access::policy::judge_call(&self.policy, version, identity, spec, arguments)
-    }
-
     /// The state of a checkpoint.
     ///
     /// # Errors
@@ -182,8 +176,6 @@ impl State {
             migrations: Arc::new(migrations::load(engine, &layers, &catalogue)?),
             catalogue,
             kept: Arc::new(KeptRows::load(&layers)?),
-            erasure: Arc::new(Rounds::load(&layers)?),
-            policy: Arc::new(System::policy(&layers)?),
             limits: Arc::new(limits),
             has_sweeps: indexes::has_sweeps(&layers)?,
             timers: Front::default(),
@@ -192,12 +184,11 @@ impl State {
             undelayed: Undelayed::default(),
             first_timer: None,
             next_timer: None,
-            outbox: OutboxVersion::load(&layers)?,
             sizes: Sizes::default(),
             sized: Weak::new(),
             noted_shapes: NotedShapes::default(),
             spare: None,
-            trail: None,
+            version_changes: Vec::new(),
             layers: Lendable(Some(Box::new(layers))),
             system,
         };
@@ -208,16 +199,10 @@ impl State {
         Ok(state)
     }
 
-    /// Tells the access rules, the sessions and the catalogue what the cluster version in force has.
+    /// Tells the sessions and the catalogue what the cluster version in force has.
     pub(crate) fn follow_cluster_version(&mut self) {
         let version = self.system.cluster_version();
-        let has_end_users = version >= VERSION_END_USERS;
-        let flags = (has_end_users, version >= VERSION_CLIENT_RULES);
-        if (self.policy.has_end_users, self.policy.clients_need_rules) != flags {
-            let policy = Arc::make_mut(&mut self.policy);
-            (policy.has_end_users, policy.clients_need_rules) = flags;
-        }
-        self.sessions.has_end_users = has_end_users;
+        self.sessions.has_end_users = version >= VERSION_END_USERS;
         let has_declared_limits = version >= VERSION_SCHEMA;
         if self.catalogue.has_declared_limits != has_declared_limits {
             Arc::make_mut(&mut self.catalogue).has_declared_limits = has_declared_limits;

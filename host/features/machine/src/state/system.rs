@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use hostd_protocol::{EngineIdentity, Limits, Policy, TimeNs};
+use hostd_protocol::{EngineIdentity, Limits, TimeNs};
 use hostd_store::{Key, Layers, Revision, Table};
 use serde::{Deserialize, Serialize};
 
@@ -76,14 +76,11 @@ pub(crate) struct System {
 
 const DATES: &[u8] = b"dates";
 pub(crate) const ENGINE: &[u8] = b"engine";
-const ISSUERS: &[u8] = b"issuers";
 const LIMITS: &[u8] = b"limits";
 pub(crate) const BOOTSTRAP: &[u8] = b"founding";
 /// The cluster from which this one was restored, and the log index at which.
 pub(crate) const PARENT: &[u8] = b"parent";
-const POLICY: &[u8] = b"policy";
 const REMOVALS: &[u8] = b"removals";
-const REVOKED: &[u8] = b"revoked";
 pub(crate) const RUNNING: &[u8] = b"running";
 pub(crate) const MEMBERSHIP: &[u8] = b"membership";
 
@@ -160,34 +157,6 @@ impl System {
     pub(crate) fn set_dates(&mut self, dates: Dates, layers: &mut Layers, revision: Revision) {
         layers.set_value(key(DATES), &dates, revision);
         self.dates = dates;
-    }
-
-    /// Saves a policy that replaces `before`. Revoked certificates and issuers have rows of their own.
-    pub(crate) fn set_policy(
-        policy: &Policy,
-        before: &Policy,
-        layers: &mut Layers,
-        revision: Revision,
-    ) {
-        layers.set_value(key(POLICY), policy, revision);
-        if policy.revoked != before.revoked {
-            layers.set_value(key(REVOKED), &policy.revoked, revision);
-        }
-        if policy.issuers != before.issuers {
-            layers.set_value(key(ISSUERS), &policy.issuers, revision);
-        }
-    }
-
-    /// The policy that the rows have.
-    pub(crate) fn policy(layers: &Layers) -> Result<Policy, Fault> {
-        let policy: Policy = layers.value(&key(POLICY))?.unwrap_or_default();
-        let revoked = layers.value(&key(REVOKED))?.unwrap_or_default();
-        let issuers = layers.value(&key(ISSUERS))?.unwrap_or_default();
-        Ok(Policy {
-            revoked,
-            issuers,
-            ..policy
-        })
     }
 
     /// The engine in force; `None` before the bootstrap.

@@ -11,7 +11,7 @@ use hostd_protocol::rows::write::{
 use hostd_protocol::{Once, Outcome, Rejection, Reply, database};
 use hostd_store::encode;
 
-use super::reads::edits::{Edited, Marks, Place};
+use super::reads::edits::{Edited, Marks, NamedTable};
 use crate::Fault;
 use crate::bulk::commands::Next;
 use crate::machine::record::changes;
@@ -81,8 +81,8 @@ impl Machine {
             &[content.into()],
             version,
         ));
-        let steady = self.state.system.running.steady;
-        let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+        let steady = self.kernel.state.system.running.steady;
+        let (sessions, limits) = (&mut self.kernel.state.sessions, &self.kernel.state.limits);
         match sessions.admit(once, identity, principal, steady, limits) {
             Ok(Admission::Run) => {}
             Ok(Admission::Replay(outcome)) => return Ok(outcome),
@@ -94,7 +94,7 @@ impl Machine {
             Err(rejection) => !rejection.code.is_for_now(),
         };
         if has_ended {
-            let (sessions, limits) = (&mut self.state.sessions, &self.state.limits);
+            let (sessions, limits) = (&mut self.kernel.state.sessions, &self.kernel.state.limits);
             sessions.record(once, identity, principal, &outcome, steady, limits);
         }
         Ok(outcome)
@@ -112,11 +112,11 @@ impl Machine {
             .parts
             .first()
             .map_or("", |it| database::split(&it.plugin).0);
-        let Some(plugin) = self.state.catalogue.get(name).map(|it| it.id) else {
+        let Some(plugin) = self.kernel.state.catalogue.get(name).map(|it| it.id) else {
             // This refuses it.
             return self.edit_rows(moment, principal, write);
         };
-        let mut marks = Marks::load(&self.state.layers)?;
+        let mut marks = Marks::load(&self.kernel.state.layers)?;
         let mut mark = Mark::for_step(step, marks.take(plugin, step.id));
         match step.order(write.count(), mark.next) {
             Order::Next => {}
@@ -138,7 +138,7 @@ impl Machine {
         Ok(written.map(|written| {
             (mark.next, mark.written.revision) = (step.after(write.count()), written.revision);
             mark.written.counts += written.counts;
-            marks.save_with(plugin, mark, &mut self.state.layers, moment.revision);
+            marks.save_with(plugin, mark, &mut self.kernel.state.layers, moment.revision);
             mark.written
         }))
     }
@@ -149,18 +149,21 @@ impl Machine {
         principal: &str,
         write: &Write,
     ) -> Result<Result<Written, Rejection>, Fault> {
-        if let Some(skipped) = self.cursor.rejection() {
+        if let Some(skipped) = self.kernel.cursor.rejection() {
             return Ok(Err(skipped));
         }
-        let catalogue = Arc::clone(&self.state.catalogue);
-        let places = match Place::all(&catalogue, write) {
+        let catalogue = Arc::clone(&self.kernel.state.catalogue);
+        let places = match NamedTable::all(&catalogue, write) {
             Ok(places) => places,
             Err(rejection) => return Ok(Err(rejection)),
         };
         let mut plugins: Vec<_> = places.iter().map(|it| it.installed).collect();
         plugins.sort_by_key(|it| it.id);
         plugins.dedup_by_key(|it| it.id);
-        if let Some(waiting) = plugins.iter().find(|it| self.state.writes_wait(it.id)) {
+        if let Some(waiting) = plugins
+            .iter()
+            .find(|it| self.kernel.state.writes_wait(it.id))
+        {
             return Ok(Err(waiting.migrating()));
         }
         let Edited {
@@ -168,8 +171,8 @@ impl Machine {
             mut checked,
             fuel,
             ..
-        } = Edited::new(&mut self.state.layers, write, &places, 1)?;
-        self.state.system.running.fuel += fuel;
+        } = Edited::new(&mut self.kernel.state.layers, write, &places, 1)?;
+        self.kernel.state.system.running.fuel += fuel;
         let recorded = plugins.iter().filter(|_| self.recorder.is_some());
         let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
         let overwritten =
@@ -193,7 +196,7 @@ impl Machine {
         if committed.is_ok() {
             self.log_out(moment, &users)?;
         }
-        self.state.layers.forget_reads();
+        self.kernel.state.layers.forget_reads();
         if let (Ok(()), Purpose::Import(step)) = (&committed, write.purpose) {
             self.bulk(moment)
                 .keep_overwritten((write, places[0]), step, overwritten)?;
@@ -216,7 +219,8 @@ impl Machine {
                     principal,
                     Some(installed),
                     called,
-                    (&Ok(written.to_reply()), fuel),
+                    &Ok(written.to_reply()),
+                    fuel,
                 );
             }
             written

@@ -36,7 +36,7 @@ impl Rows {
             let record = Record::from_row(value)?;
             let name = String::from_utf8_lossy(key).into_owned();
             names.plugins.insert(record.id, name.clone());
-            if let Some(logins) = record.logins {
+            if let Some(logins) = record.host_space.map(crate::logins::Logins) {
                 names.spaces.insert(logins.0, format!("{name} (logins)"));
             }
             for (number, one) in (0..).zip(record.databases()) {

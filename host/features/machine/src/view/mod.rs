@@ -34,16 +34,17 @@ use serde_bytes::ByteBuf;
 pub use query::{Answered, Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
-use crate::bulk::KeptRows;
+use crate::data::kept::KeptRows;
 use crate::data::keyspace::usage::Usages;
 use crate::erasure::Rounds;
+use crate::features::Features;
+use crate::kernel::Kernel;
 use crate::outbox::OutboxVersion;
 use crate::plugins::catalogue::Catalogue;
 use crate::plugins::logs::PluginLogs;
 use crate::plugins::migrations::Migrations;
 use crate::plugins::uploads;
 use crate::sandbox::{Engine, Plugin};
-use crate::state::State;
 use crate::state::backoffs::Backoffs;
 use crate::state::system::System;
 use crate::time::dates::Dates;
@@ -154,7 +155,8 @@ impl fmt::Debug for View {
 impl View {
     /// The state as it is now.
     #[hostd_planted::site("queries-ahead")]
-    pub(crate) fn new(engine: &Arc<Engine>, state: &State) -> Self {
+    pub(crate) fn new(kernel: &Kernel, features: &Features) -> Self {
+        let Kernel { engine, state, .. } = kernel;
         let System {
             bootstrap,
             running,
@@ -171,14 +173,14 @@ impl View {
             next_timer: state.next_timer,
             backoffs: state.backoffs.clone(),
             failed: state.failed.clone(),
-            outbox: state.outbox,
+            outbox: features.outbox,
             layers: state.layers.snapshot(),
             catalogue: Arc::clone(&state.catalogue),
             limits: Arc::clone(&state.limits),
-            policy: Arc::clone(&state.policy),
+            policy: Arc::clone(&features.policy),
             migrations: Arc::clone(&state.migrations),
             kept: Arc::clone(&state.kept),
-            erasure: Arc::clone(&state.erasure),
+            erasure: Arc::clone(&features.erasure),
             steady: running.steady,
             sizes: state.sizes.clone(),
             usage: running.usage.clone(),

@@ -206,6 +206,7 @@ impl<'a> PluginsReader<'a> {
                 options: accounts.then_some(options),
             };
             writers::check(
+                &self.view.engine,
                 &view.layers,
                 &view.catalogue,
                 takeover,

@@ -16,7 +16,6 @@ use crate::access::guards;
 use crate::access::policy::{self, Action};
 use crate::data::keyspace::databases::Selection;
 use crate::logins::login_has_ended;
-use crate::outbox::Source;
 use crate::plugins::catalogue::{Installed, QUERY_FUEL_TIMES, Target};
 use crate::sandbox::{
     CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
@@ -403,11 +402,12 @@ impl View {
             let message = format!("'{}' is a write command", description.name);
             return refused(Rejection::new(RejectionCode::ReadOnly, message));
         }
-        let (command, caller) = (
-            (&*target.installed.plugin, &*description.name),
-            (&*self.policy, query.principal),
-        );
-        if let Err(rejection) = guards::check_caller(command, caller, self.cluster_version()) {
+        if let Err(rejection) = guards::check_caller(
+            target,
+            &self.policy,
+            query.principal,
+            self.cluster_version(),
+        ) {
             return refused(rejection);
         }
         let clock = (self.time, self.schema_dates());
@@ -479,11 +479,12 @@ impl View {
         let counters = &target.usage.queried;
         let sample = counters.begin_sample(self.engine.stopwatch);
         let mut finished = instance.call(task, command, query.arguments, &target.key_patterns);
-        guards::check_reply(
-            (&installed.plugin, command),
-            &mut finished,
-            self.cluster_version(),
-        );
+        if let Ok(Ok(reply)) = &finished.outcome
+            && let Some(problem) =
+                guards::leak_in(&installed.plugin, command, reply, self.cluster_version())
+        {
+            finished.outcome = Ok(Err(Rejection::new(RejectionCode::Trapped, problem)));
+        }
         counters.add_run(&finished);
         counters.end_sample(sample);
         if instance.is_reusable() {
@@ -546,11 +547,10 @@ impl View {
             caller: String::new(),
             is_for_outsider: false,
             claims: Claims::default(),
-            logins: None,
+            host_space: None,
             migrating: false,
-            is_checked: false,
+            reads_whole_rows: false,
             plugin_name: Arc::clone(&installed.name),
-            source: Source::default(),
             access: Access::Read,
             revision: Revision::start_of(0),
             time,
@@ -568,7 +568,7 @@ impl View {
             messages: Messages::Collected,
             published: Published::default(),
             nesting: callees.map(|instances| self.nesting(instances) as _),
-            pending: None,
+            attachment: None,
         })
     }
 

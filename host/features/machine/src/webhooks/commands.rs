@@ -12,7 +12,7 @@ use crate::Fault;
 use crate::access::policy;
 use crate::machine::Machine;
 use crate::machine::call::Call;
-use crate::machine::logs::Cause;
+use crate::observer::{Cause, Label};
 use crate::sandbox::Event;
 use crate::time::Moment;
 
@@ -22,11 +22,11 @@ impl Machine {
     pub(crate) fn deliver(
         &mut self,
         moment: &Moment<'_>,
-        call: Call<'_>,
+        call: &Call<'_>,
         key: &str,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let catalogue = Arc::clone(&self.state.catalogue);
+        let catalogue = Arc::clone(&self.kernel.state.catalogue);
         let target = match catalogue.resolve(call.plugin, call.command) {
             Ok(target) => target,
             Err(rejection) => return Ok(Err(rejection)),
@@ -35,31 +35,26 @@ impl Machine {
         let (installed, command) = (&target.installed, target.spec.declared());
         // The node may have verified it for another version of the plugin.
         if let Err(rejection) = policy::judge_trigger(
-            &self.state.policy,
+            &self.features.policy,
             self.cluster_version(),
             caller,
             &target.spec,
         ) {
-            return Ok(self.refuse_call(moment, &call, rejection));
+            return Ok(Err(self.refuse_delivery(moment, call, rejection)));
         }
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         deliveries::sweep(layers, moment.now, SWEPT_BY_DELIVERY, moment.revision)?;
         let DeliveryKey { content, id } = DeliveryKey::parse(key);
         let without_id = Delivery::new(installed.id, caller, content);
         let with_id = id.map(|id| without_id.with_id(id));
         let delivery = with_id.as_ref().unwrap_or(&without_id);
-        let layers = &self.state.layers;
+        let layers = &self.kernel.state.layers;
         let mut first = delivery.first(layers)?;
         if first.is_none() && command.is_for_github() {
             if id.is_none() || command.deduplicate == Some(Deduplicate::Body) {
                 first = without_id.first_with_any_id(layers)?;
             } else if let Some(earlier) = without_id.first(layers)? {
-                let whose = (
-                    &installed.name,
-                    Cause::Delivery(&command.name),
-                    call.principal,
-                );
-                self.log_run(moment, whose, Vec::new(), Some(&first_id_is_unknown()));
+                self.refuse_delivery(moment, call, first_id_is_unknown());
                 first = Some(earlier);
             }
         }
@@ -70,16 +65,18 @@ impl Machine {
                     .resolve(Some(&installed.name), &first.command)
                     .is_ok();
             return Ok(if is_of_other {
-                self.refuse_call(moment, &call, taken_by(&first.command))
+                Err(self.refuse_delivery(moment, call, taken_by(&first.command)))
             } else {
                 Ok(first.reply)
             });
         }
-        if let Some(rejection) = delivery.over_limit(layers, &self.state.limits)? {
-            return Ok(self.refuse_call(moment, &call, rejection));
+        if let Some(rejection) =
+            delivery.over_limit(&self.kernel.state.layers, &self.kernel.state.limits)?
+        {
+            return Ok(Err(self.refuse_delivery(moment, call, rejection)));
         }
         let schema = target.spec.schema();
-        let reply = match self.call_and_record(moment, call, events)? {
+        let reply = match self.call_and_record(moment, call, events)?.outcome {
             Ok(reply) if schema.declining_status(command, &reply).is_none() => reply,
             rejected => return Ok(rejected),
         };
@@ -87,8 +84,31 @@ impl Machine {
             command: command.name.clone(),
             reply,
         };
-        delivery.remember(&first, &mut self.state.layers, moment)?;
+        delivery.remember(&first, &mut self.kernel.state.layers, moment)?;
         Ok(Ok(first.reply))
+    }
+
+    /// Passes on the rejection of a call that does not reach its plugin. That of a delivery is kept in the plugin's logs, because
+    /// no person reads it.
+    #[cold]
+    pub(crate) fn refuse_delivery(
+        &mut self,
+        moment: &Moment<'_>,
+        call: &Call<'_>,
+        rejection: Rejection,
+    ) -> Rejection {
+        let catalogue = Arc::clone(&self.kernel.state.catalogue);
+        if policy::is_delivery(call.principal, call.claims)
+            && let Ok(target) = catalogue.resolve(call.plugin, call.command)
+        {
+            let label = Label {
+                plugin: &target.installed.name,
+                cause: Cause::Unattended(&target.description().name),
+                caller: call.principal,
+            };
+            self.kernel.log_failure(moment, label, &rejection);
+        }
+        rejection
     }
 }
 

@@ -144,7 +144,7 @@ fn broken_rule() -> Rejection {
 
 /// Why a node refuses the component. An inspection must find a problem too.
 fn problem(name: &str, component: &[u8]) -> PluginError {
-    let found = engine().inspect(component);
+    let found = hostd_machine::inspect(&engine(), component);
     let found = found.unwrap_or_else(|fault| panic!("{name}: {fault}"));
     assert!(!found.problems.is_empty(), "{name}");
     match engine().compile(component) {
@@ -319,7 +319,7 @@ fn a_component_beyond_the_engines_limits_or_features_is_refused() {
 
 #[test]
 fn an_engine_that_can_load_no_code_does_not_blame_the_plugin() {
-    let foreign = Engine::with_compiler(|config| {
+    let foreign = Engine::with_compiler(hostd_machine::FEATURES, |config| {
         let target = format!("{}-unknown-freebsd", std::env::consts::ARCH);
         config.target(&target).unwrap();
     });

@@ -21,7 +21,7 @@ fn slow_components_are_refused_before_they_are_compiled() {
             Err(other) => panic!("{name}: {other}"),
             Ok(_) => panic!("{name} is a plugin"),
         }
-        let found = engine().inspect(&component).unwrap();
+        let found = hostd_machine::inspect(&engine(), &component).unwrap();
         assert!(!found.problems.is_empty(), "{name}");
     }
     assert_eq!(costly, 6);

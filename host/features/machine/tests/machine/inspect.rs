@@ -6,7 +6,7 @@ use hostd_machine::{DescriptionProblem, Plugin, PluginError};
 
 #[test]
 fn a_plugin_has_no_problems() {
-    let found = engine().inspect(&hostile()).unwrap();
+    let found = hostd_machine::inspect(&engine(), &hostile()).unwrap();
     assert_eq!(found.problems, []);
     assert_eq!(found.description.unwrap().name, "hostile");
 }
@@ -22,7 +22,7 @@ fn a_plugin_that_uses_std_time_gets_a_warning() {
 
 #[test]
 fn an_invalid_description_is_reported_and_shown() {
-    let found = engine().inspect(&hostile_named("Hostile")).unwrap();
+    let found = hostd_machine::inspect(&engine(), &hostile_named("Hostile")).unwrap();
     let [PluginError::Description(what)] = found.problems.as_slice() else {
         panic!("{:?}", found.problems);
     };
@@ -32,7 +32,7 @@ fn an_invalid_description_is_reported_and_shown() {
 
 #[test]
 fn every_export_that_is_missing_is_named() {
-    let found = engine().inspect(b"\0asm\x0d\0\x01\0").unwrap();
+    let found = hostd_machine::inspect(&engine(), b"\0asm\x0d\0\x01\0").unwrap();
     let missing = [
         "describe",
         "apply",
@@ -52,7 +52,7 @@ fn inspection_accepts_what_a_node_accepts() {
     let step = whole.len() / 50;
     for length in (0..whole.len()).step_by(step) {
         let cut = &whole[..length];
-        let found = engine().inspect(cut).unwrap();
+        let found = hostd_machine::inspect(&engine(), cut).unwrap();
         assert_eq!(
             found.problems.is_empty(),
             engine().compile(cut).is_ok(),

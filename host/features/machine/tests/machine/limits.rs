@@ -95,7 +95,7 @@ fn the_number_of_plugins_is_limited() {
 /// Several machines that share an engine are like one machine with many plugins and queries.
 #[test]
 fn log_commands_get_instances_before_queries_and_a_full_pool_is_a_fault() {
-    let engine = Arc::new(Engine::new().unwrap());
+    let engine = Arc::new(Engine::new(hostd_machine::FEATURES).unwrap());
     let _compiled = engine.compile(&hostile()).unwrap();
     let rig = |components| {
         let mut rig = Rig::with_engine(Arc::clone(&engine), Disk::default());

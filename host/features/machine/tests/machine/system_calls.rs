@@ -150,7 +150,11 @@ fn trial(log: &Log, cache: &Path, failing: Failing) -> (Vec<Option<String>>, Opt
     std::thread::scope(|scope| {
         scope.spawn(|| {
             listener.store(intercept(), SeqCst);
-            let engine = Arc::new(Engine::new().unwrap().keep_compiled(cache.into()));
+            let engine = Arc::new(
+                Engine::new(hostd_machine::FEATURES)
+                    .unwrap()
+                    .keep_compiled(cache.into()),
+            );
             is_running.store(true, SeqCst);
             let _ = catch_unwind(AssertUnwindSafe(|| run(&engine, log, &mut answers)));
             is_running.store(false, SeqCst);
@@ -192,7 +196,12 @@ fn trials() {
     let (log, cache) = (log(version.parse().unwrap()), Path::new(cache));
     // Without a cache, this also starts the threads of the compiler, which must not inherit a filter.
     let mut healthy = Vec::new();
-    run(&Arc::new(Engine::new().unwrap()), &log, &mut healthy).unwrap();
+    run(
+        &Arc::new(Engine::new(hostd_machine::FEATURES).unwrap()),
+        &log,
+        &mut healthy,
+    )
+    .unwrap();
     assert!(healthy.iter().all(Option::is_some));
     for number in first.parse().unwrap().. {
         println!("trial {number}");

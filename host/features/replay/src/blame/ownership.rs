@@ -38,8 +38,7 @@ impl OwnershipQuery {
     }
 
     fn is_declared_by(&self, version: &Plugin) -> bool {
-        version
-            .ownership()
+        hostd_machine::ownership_of(version)
             .iter()
             .any(|it| self.concerns(&it.table))
     }
@@ -56,7 +55,10 @@ impl OwnershipQuery {
             }
             Some((version, _)) if self.is_declared_by(version) => return Ok(()),
             Some((version, described)) => {
-                let mut tables: Vec<_> = version.ownership().iter().map(|it| &*it.table).collect();
+                let mut tables: Vec<_> = hostd_machine::ownership_of(version)
+                    .iter()
+                    .map(|it| &*it.table)
+                    .collect();
                 tables.sort_unstable();
                 tables.dedup();
                 let which = match &self.table {
@@ -112,7 +114,7 @@ impl Inquiry<'_> {
         let plugins = newest.catalogue();
         let version = with.as_deref().or(plugins.plugin(&query.plugin));
         query.check(version)?;
-        let wanted = version.into_iter().flat_map(Plugin::ownership);
+        let wanted = version.into_iter().flat_map(hostd_machine::ownership_of);
         let wanted: Vec<_> = wanted
             .filter(|it| query.concerns(&it.table))
             .cloned()
@@ -188,7 +190,7 @@ fn begin_checks(
     if let Err(note) = checks {
         return Some((note, false));
     }
-    let table = lacking(running.ownership(), wanted).filter(|_| with.is_none())?;
+    let table = lacking(hostd_machine::ownership_of(running), wanted).filter(|_| with.is_none())?;
     Some((
         format!(
             "{plugin} {version} lacks a check of {table}; to check the time when it ran, add --with FILE"

@@ -64,7 +64,8 @@ impl Tally {
             ..DryRun::default()
         };
         report.migration = newest.report.take();
-        report.ownership = (!candidate.ownership().is_empty()).then(Breaches::default);
+        report.ownership =
+            (!hostd_machine::ownership_of(candidate).is_empty()).then(Breaches::default);
         let mut tally = Self {
             report,
             candidate: Arc::clone(candidate),

@@ -9,8 +9,8 @@ use std::{
 };
 
 use hostd_machine::{
-    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Place,
-    Position, SnapshotReader, View, Views,
+    Durable, Flushed, Frozen, Input, InstallError, LazyChanged, Machine, OutboxVersion, Position,
+    SnapshotReader, View, Views, WorkItem,
 };
 use hostd_protocol::{
     Batch, EntryDecoder, Failure, FailureCode, Policy, Revision, entry::CheckpointDigest,
@@ -126,7 +126,7 @@ impl Applier {
         let index = entry.log_id.index();
         let is_replayed = (1..=self.replayed_last).contains(&index);
         let observer = is_replayed.then(|| self.attempts.observer());
-        self.machine.observe_places(observer);
+        self.machine.observe_work(observer);
         let result = guarded(|| {
             let applied = self.apply_one(entry)?;
             if is_replayed && matches!(self.flusher, Flusher::Thread { .. }) {
@@ -145,10 +145,10 @@ impl Applier {
                 return other;
             }
         };
-        let mut place = self.machine.place();
+        let mut place = self.machine.work_item();
         if place.revision.index != index {
             let revision = Revision::start_of(index);
-            place = Place { revision, timer: 0 };
+            place = WorkItem { revision, timer: 0 };
         }
         let attempt = self.attempts.at(place, true);
         self.attempts.write(attempt);

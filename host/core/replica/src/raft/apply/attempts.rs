@@ -13,7 +13,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use hostd_machine::{Catalogue, Fault, Machine, Place, PlaceObserver, catch_panic};
+use hostd_machine::{Catalogue, Fault, Machine, WorkItem, WorkListener, catch_panic};
 use hostd_protocol::{Command, Entry, Revision, codec, text::shortened};
 use openraft::EntryPayload;
 
@@ -46,7 +46,7 @@ pub fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, Fault> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Attempt {
     /// The command.
-    pub place: Place,
+    pub place: WorkItem,
     /// How many processes in a row have ended there.
     pub count: u32,
     /// Whether the last of them could report why.
@@ -68,7 +68,7 @@ impl Attempts {
         let bytes = fs::read(path).unwrap_or_default();
         let earlier = codec::decode_prefix(&bytes).ok();
         let earlier = earlier.map(|(revision, timer, count, is_reported)| Attempt {
-            place: Place { revision, timer },
+            place: WorkItem { revision, timer },
             count,
             is_reported,
         });
@@ -80,13 +80,13 @@ impl Attempts {
     }
 
     /// Notes each place before a machine works on it.
-    pub fn observer(self: &Arc<Self>) -> PlaceObserver {
+    pub fn observer(self: &Arc<Self>) -> WorkListener {
         let attempts = Arc::clone(self);
         Arc::new(move |place| attempts.write(attempts.at(place, false)))
     }
 
     /// This process's attempt at a place.
-    pub fn at(&self, place: Place, is_reported: bool) -> Attempt {
+    pub fn at(&self, place: WorkItem, is_reported: bool) -> Attempt {
         let earlier = self.earlier.filter(|it| it.place == place);
         Attempt {
             place,
@@ -97,7 +97,7 @@ impl Attempts {
 
     /// Replaces the note. The default attempt clears it.
     pub fn write(&self, attempt: Attempt) {
-        let Place { revision, timer } = attempt.place;
+        let WorkItem { revision, timer } = attempt.place;
         let mut note = codec::encode(&(revision, timer, attempt.count, attempt.is_reported));
         note.resize(NOTE_BYTES, 0);
         if let Some(file) = self
@@ -110,12 +110,14 @@ impl Attempts {
 }
 
 /// Names a place in an entry for an operator. `machine` knows the plugins.
-pub fn describe(entry: &LogEntry, place: Place, machine: &Machine) -> String {
+pub fn describe(entry: &LogEntry, place: WorkItem, machine: &Machine) -> String {
     let view = machine.views().latest();
     let commands = describe_commands(entry, view.catalogue());
     let Revision { index, position } = place.revision;
     let what = commands.get(position as usize).map_or("", String::as_str);
-    let owner = machine.timer_owner().filter(|_| machine.place() == place);
+    let owner = machine
+        .timer_owner()
+        .filter(|_| machine.work_item() == place);
     let timer = match (place.timer, owner) {
         (0, _) => String::new(),
         (number, Some(plugin)) => format!(", in timer number {number}, of the plugin {plugin}"),

@@ -28,7 +28,7 @@ use tokio::{runtime::Handle, time::Instant};
 /// One engine for all nodes of a test: making one takes a while.
 pub fn engine() -> Arc<Engine> {
     static ENGINE: std::sync::OnceLock<Arc<Engine>> = std::sync::OnceLock::new();
-    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().unwrap())))
+    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new(hostd_machine::FEATURES).unwrap())))
 }
 
 pub fn log_to_stderr() {

@@ -20,10 +20,10 @@ use serde_bytes::ByteBuf;
 
 use super::{Bulk, Halt, KEPT_NS, Next, Pending, Waiting, invalid};
 use crate::Fault;
-use crate::bulk::{Entry, Journal, KeptTable};
+use crate::bulk::{Entry, Journal};
 use crate::data::tables::references::Check;
 use crate::plugins::catalogue::Installed;
-use crate::tables::reads::edits::{Edited, Marks, Place};
+use crate::tables::reads::edits::{Edited, Marks, NamedTable};
 
 /// An import with a batch that overwrites more is not kept. Fixed by the cluster version.
 const BATCH_BYTES_MAX: usize = 32 << 20;
@@ -46,7 +46,7 @@ fn batch_key(entry: &Entry, number: u64) -> Key {
     Table::Data.key(&[&entry.tables[0].space.to_be_bytes(), &number.to_be_bytes()])
 }
 
-fn row_key(place: Place<'_>, primary_key: &[u8]) -> Key {
+fn row_key(place: NamedTable<'_>, primary_key: &[u8]) -> Key {
     [&place.space, place.layout.prefix(), primary_key].concat()[..].into()
 }
 
@@ -54,7 +54,7 @@ impl Bulk<'_> {
     /// What uncommitted writes overwrite; `None` unless they are a batch of an import that can be kept.
     pub(crate) fn overwritten(
         &self,
-        (write, places): (&Write, &[Place<'_>]),
+        (write, places): (&Write, &[NamedTable<'_>]),
         writes: &Writes,
         counts: Counts,
     ) -> Result<Option<Vec<Overwritten>>, Fault> {
@@ -87,7 +87,7 @@ impl Bulk<'_> {
     /// Refuses the first batch of an import if no further journal can be kept. `rows` are those that it overwrites.
     pub(crate) fn check_journal(
         &self,
-        (write, place): (&Write, Place<'_>),
+        (write, place): (&Write, NamedTable<'_>),
         rows: Option<&[Overwritten]>,
     ) -> Result<(), Rejection> {
         match (write.purpose, rows) {
@@ -105,7 +105,7 @@ impl Bulk<'_> {
     #[hostd_planted::site("journal-misses-batch")]
     pub(crate) fn keep_overwritten(
         &mut self,
-        (write, place): (&Write, Place<'_>),
+        (write, place): (&Write, NamedTable<'_>),
         step: Step,
         rows: Option<Vec<Overwritten>>,
     ) -> Result<(), Fault> {
@@ -114,7 +114,7 @@ impl Bulk<'_> {
         let mut entry = match self.kept.find(|it| (it.kind, it.plugin, it.import) == own) {
             Some(entry) => entry,
             None if step.from == 0 && rows.is_some() => {
-                let table = KeptTable::new(installed, place.layout, self.cx.next_number());
+                let table = super::kept_table(installed, place.layout, self.cx.next_number());
                 Entry {
                     tables: vec![table],
                     ..self.new_entry((installed, &part.plugin), Kind::Imported, step)?
@@ -239,7 +239,7 @@ impl Bulk<'_> {
     ) -> Result<Option<(Write, Journal)>, Halt> {
         let catalogue = Arc::clone(self.catalogue);
         let (plugin, table) = (&installed.names[entry.database], &entry.tables[0].name);
-        let place = Place::find(&catalogue, plugin, table)?;
+        let place = NamedTable::find(&catalogue, plugin, table)?;
         let (rows, left) = self.revertible(place, entry, leaves)?;
         let mut part = Part {
             plugin: plugin.to_string(),
@@ -289,7 +289,7 @@ impl Bulk<'_> {
     /// The rows of the next batch that are as the import has written them, with their positions, and how many must stay.
     fn revertible(
         &self,
-        place: Place<'_>,
+        place: NamedTable<'_>,
         entry: &Entry,
         leaves: bool,
     ) -> Result<(Vec<(usize, Overwritten)>, u64), Halt> {
@@ -325,7 +325,7 @@ impl Bulk<'_> {
     /// References within the table can only be judged when the later batches are reverted.
     fn check_other_tables(
         &mut self,
-        place: Place<'_>,
+        place: NamedTable<'_>,
         database: usize,
         write: &Write,
     ) -> Result<(), Halt> {

@@ -18,9 +18,11 @@ use hostd_schema::Layout;
 use super::reads::form_of;
 use super::{Entry, Journal, KeptRows, KeptTable};
 use crate::Fault;
+use crate::kernel::Kernel;
 use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::{Migrations, Moving};
+use crate::plugins::migrations::Migrations;
 use crate::state::context::Context;
+use crate::time::Moment;
 
 const KEPT_NS: TimeNs = KEPT_HOURS * 3_600_000_000_000;
 
@@ -83,17 +85,13 @@ pub(crate) struct Bulk<'a> {
 }
 
 impl<'a> Bulk<'a> {
-    pub(crate) fn new(
-        cx: Context<'a>,
-        kept: &'a mut Arc<KeptRows>,
-        catalogue: &'a mut Arc<Catalogue>,
-        migrations: &'a Migrations,
-    ) -> Self {
+    pub(crate) fn new(kernel: &'a mut Kernel, moment: &Moment<'a>) -> Self {
+        let (cx, parts) = kernel.lend(moment);
         Self {
             cx,
-            kept,
-            catalogue,
-            migrations,
+            kept: parts.kept,
+            catalogue: parts.catalogue,
+            migrations: parts.migrations,
         }
     }
 
@@ -201,9 +199,7 @@ impl<'a> Bulk<'a> {
     }
 
     fn put_entry(&mut self, entry: Entry) {
-        let layers = &mut *self.cx.layers;
-        layers.set_value(entry.key(), &entry, self.cx.moment.revision);
-        Arc::make_mut(self.kept).insert(entry);
+        self.kept.put(&mut self.cx, entry);
     }
 
     /// Refuses a new entry for these tables if there are too many besides those that it `replaces`, and none can go for it.
@@ -236,7 +232,7 @@ impl<'a> Bulk<'a> {
             .values()
             .filter(|it| it.kind != Kind::Staged && it.id != self.cx.moment.revision);
         for entry in changes.rev() {
-            let own = entry.table_names();
+            let own = table_names(&entry);
             if entry.journal.passed == 0 && !own.is_disjoint(tables) && own.is_subset(&newer) {
                 oldest = Some(entry);
             }
@@ -249,7 +245,7 @@ impl<'a> Bulk<'a> {
     fn add_entry(&mut self, entry: &Entry) -> Result<(), Fault> {
         self.put_entry(entry.clone());
         if self.kept.entries.len() > KEPT_MAX
-            && let Some(oldest) = self.superseded(&entry.table_names())
+            && let Some(oldest) = self.superseded(&table_names(&entry))
         {
             self.discard_entry(&oldest)?;
         }
@@ -289,35 +285,11 @@ impl<'a> Bulk<'a> {
     }
 
     fn remove_entry(&mut self, entry: &Entry) {
-        self.cx
-            .layers
-            .set(entry.key(), None, self.cx.moment.revision);
-        Arc::make_mut(self.kept).remove(entry);
+        self.kept.delete(&mut self.cx, entry);
     }
 
-    /// Removes an entry, and its rows in the background.
     fn discard_entry(&mut self, entry: &Entry) -> Result<(), Fault> {
-        self.remove_entry(entry);
-        let catalogue = Arc::clone(self.catalogue);
-        for &KeptTable {
-            space, ref form, ..
-        } in &entry.tables
-        {
-            let mut in_use = catalogue.records().flat_map(|it| it.1.spaces());
-            if in_use.any(|it| it == space) || self.kept.tables_in(space) > 0 {
-                self.cx.drop_table_rows(space, &form.1)?;
-            } else if !self.cx.is_dropped(space) {
-                self.cx.drop_spaces([space]);
-            }
-        }
-        Ok(())
-    }
-
-    pub(crate) fn expire_kept(&mut self) -> Result<(), Fault> {
-        while let Some(entry) = self.kept.find(|it| it.expires <= self.cx.moment.now) {
-            self.discard_entry(&entry)?;
-        }
-        Ok(())
+        self.kept.discard(&mut self.cx, self.catalogue, entry)
     }
 
     /// Follows a command that has changed the catalogue. A check begins again: references or their tables may be others.
@@ -344,26 +316,6 @@ impl<'a> Bulk<'a> {
         Ok(())
     }
 
-    /// Lets the kept rows of tables that a migration leaves alone go on in the new version of the state.
-    pub(crate) fn migrate_kept(
-        &mut self,
-        installed: &Installed,
-        moving: &Moving,
-    ) -> Result<(), Fault> {
-        let is_converted = |it: &KeptTable| moving.changes(it.layout(installed).table());
-        let kept = Arc::clone(self.kept);
-        for entry in kept.entries.values().filter(|it| it.plugin == installed.id) {
-            if entry.tables.iter().any(is_converted) {
-                self.discard_entry(entry)?;
-            } else {
-                let mut entry = Entry::clone(entry);
-                entry.origin.1 = moving.plugin.description().state_version;
-                self.put_entry(entry);
-            }
-        }
-        Ok(())
-    }
-
     fn fits(&self, entry: &Entry, installed: &Installed) -> bool {
         let fits = |table: &KeptTable| {
             let layout = installed.plugin.layouts().named(&table.name);
@@ -381,29 +333,20 @@ fn origin(installed: &Installed, database: usize) -> (u32, u32) {
     (space, installed.record.state_version)
 }
 
-impl Entry {
-    fn table_names(&self) -> Tables<'_> {
-        let names = self.tables.iter().map(|it| &*it.name);
-        names
-            .map(|name| (self.plugin, self.database, name))
-            .collect()
-    }
+fn table_names(entry: &Entry) -> Tables<'_> {
+    let names = entry.tables.iter().map(|it| &*it.name);
+    names
+        .map(|name| (entry.plugin, entry.database, name))
+        .collect()
 }
 
-impl KeptTable {
-    fn new(installed: &Installed, layout: &Layout, space: u32) -> Self {
-        Self {
-            name: layout.table().name.clone(),
-            space,
-            successor: None,
-            form: form_of(&installed.plugin, layout),
-            writers: Vec::new(),
-            sequence: None,
-        }
-    }
-
-    fn layout<'a>(&self, installed: &'a Installed) -> &'a Layout {
-        let layout = installed.plugin.layouts().named(&self.name);
-        layout.expect("an entry is discarded with its table")
+fn kept_table(installed: &Installed, layout: &Layout, space: u32) -> KeptTable {
+    KeptTable {
+        name: layout.table().name.clone(),
+        space,
+        successor: None,
+        form: form_of(&installed.plugin, layout),
+        writers: Vec::new(),
+        sequence: None,
     }
 }

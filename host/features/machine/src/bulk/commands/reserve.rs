@@ -3,7 +3,7 @@
 use hostd_protocol::rows::write::{Part, Purpose, Write};
 
 use super::{Bulk, Halt, Next, Pending, Waiting, invalid};
-use crate::tables::reads::edits::Place;
+use crate::tables::reads::edits::NamedTable;
 
 impl Bulk<'_> {
     pub(super) fn reserve_ids(
@@ -12,7 +12,7 @@ impl Bulk<'_> {
         above: i64,
         count: u64,
     ) -> Result<Next, Halt> {
-        let place = Place::find(self.catalogue, plugin, table)?;
+        let place = NamedTable::find(self.catalogue, plugin, table)?;
         let key = [&place.space[..], &place.layout.table().sequence_key()].concat();
         let stored = self
             .cx

@@ -22,10 +22,10 @@ use crate::bulk::{Entry, KeptTable};
 use crate::data::keyspace::databases::Moved;
 use crate::data::keyspace::usage::{self, Usage};
 use crate::data::tables::references::{Check, Progress};
-use crate::machine::commit::overlay_is_full;
+use crate::kernel::overlay_is_full;
 use crate::plugins::catalogue::Installed;
 use crate::plugins::writers;
-use crate::tables::reads::edits::{Edited, Place};
+use crate::tables::reads::edits::{Edited, NamedTable};
 
 impl Bulk<'_> {
     pub(super) fn begin_staging(
@@ -39,7 +39,7 @@ impl Bulk<'_> {
             return Err(invalid("name at least one table, and each only once"));
         }
         let catalogue = Arc::clone(self.catalogue);
-        let place = |it: &Staged| Place::find(&catalogue, plugin, &it.table);
+        let place = |it: &Staged| NamedTable::find(&catalogue, plugin, &it.table);
         let places: Vec<_> = tables.iter().map(place).collect::<Result<_, _>>()?;
         let installed = places[0].installed;
         if !installed.plugin.has_host_tables {
@@ -63,7 +63,7 @@ impl Bulk<'_> {
         for (staged, place) in tables.iter().zip(places) {
             entry.tables.push(KeptTable {
                 sequence: staged.sequence,
-                ..KeptTable::new(installed, place.layout, self.cx.next_number())
+                ..super::kept_table(installed, place.layout, self.cx.next_number())
             });
         }
         self.add_entry(&entry)?;
@@ -81,7 +81,7 @@ impl Bulk<'_> {
 
     fn stage(&mut self, write: &Write, step: Step) -> Result<Written, Halt> {
         let catalogue = Arc::clone(self.catalogue);
-        let mut places = Place::all(&catalogue, write)?;
+        let mut places = NamedTable::all(&catalogue, write)?;
         let is_own = |it: &Entry| it.kind == Kind::Staged && first_step(it.id, 0).id == step.id;
         let mut entry = self.kept.find(is_own).ok_or_else(|| {
             let message = "the staged rows were discarded, by an admin, an upgrade or another replacement; run the command again";
@@ -269,7 +269,8 @@ impl Bulk<'_> {
         if self.cx.cluster_version >= VERSION_ACCOUNT_CHANGES
             && tables.iter().any(|it| schema.has_hash(it.0.table()))
         {
-            self.catalogue.end_all_logins(&mut self.cx, installed.id);
+            // That ends all of its logins.
+            self.catalogue.clear_host_space(&mut self.cx, installed.id);
         }
         Ok(())
     }

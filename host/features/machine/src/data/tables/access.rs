@@ -51,9 +51,9 @@ pub(crate) struct Scratch {
     /// Rows that were asked for by key or passed by queries, for the usage metrics.
     pub(crate) rows_read: u64,
     pub(super) rules: Rules,
-    /// Whether an index cannot stand in for its rows, because an ownership check must see them.
+    /// Whether an index cannot stand in for its rows, because the caller must see them.
     pub(super) must_read_rows: bool,
-    /// Those of the running command's pages, if an ownership check runs it.
+    /// Those of the running command's pages, if it must read rows.
     pub(crate) cursors: Vec<hostd_query::MadeCursor>,
     pub(super) loops: Loops,
     pub(super) premature: Premature,

@@ -74,9 +74,9 @@ pub(crate) fn add_declared_queries(interface: &mut Interface<'_>) -> wasmtime::R
             writes: &scope.writes,
             space_of: &|table| space_prefix(task.databases.get().space_of(table)),
             on_read: follows_deletion.then_some(&on_read),
-            on_cursor: task.is_checked.then_some(&on_cursor),
+            on_cursor: task.reads_whole_rows.then_some(&on_cursor),
             references_hold: scope.writes.is_empty() && !task.migrating,
-            reads_rows: task.is_checked,
+            reads_rows: task.reads_whole_rows,
             // The plugin needs the other half for its copy of the result.
             memory_bytes_max: task.limits.memory_bytes_max as usize / 2,
             reserve: &|bytes| memory.borrow_mut().grow(bytes),
@@ -425,7 +425,7 @@ fn run<T, L: List, const N: usize>(
     let table = layouts
         .by_id(table)
         .ok_or_else(|| trapped("the plugin used a table that its schema does not list"))?;
-    scratch.must_read_rows = task.is_checked;
+    scratch.must_read_rows = task.reads_whole_rows;
     let mut tables = Tables {
         space: task.databases.get().table_space(table),
         layers: &mut task.layers,

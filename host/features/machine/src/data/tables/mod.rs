@@ -2,7 +2,7 @@
 //!
 //! Its fuel follows from the rows alone, never from where a node has them.
 //!
-//! Except for `commands`, `reads` and `imports`, it must not know: WebAssembly, the log, who asks.
+//! Except for `imports`, it must not know: WebAssembly, the log, who asks.
 
 mod access;
 pub(crate) mod imports;

@@ -467,7 +467,7 @@ impl Tables<'_> {
         Ok(rows.after(text.as_bytes()))
     }
 
-    /// Tells an ownership check which fields of which row a cursor shows.
+    /// Tells the caller which fields of which row a cursor shows.
     #[cold]
     fn note_cursor(&mut self, text: &str, of: &Selection<'_>, last: Key) -> Result<(), Stop> {
         let fields = of.fields_in_cursor(&last);

@@ -54,8 +54,8 @@ impl Machine {
     }
 
     fn versions(&self) -> BTreeMap<String, Versions> {
-        let all = self.state.catalogue.records().map(|(name, record)| {
-            let (running, moving) = (record.active, self.state.migrations.get(&record.id));
+        let all = self.kernel.state.catalogue.records().map(|(name, record)| {
+            let (running, moving) = (record.active, self.kernel.state.migrations.get(&record.id));
             let wanted = moving.map(|it| it.row.to).or(running);
             (name.to_owned(), Versions { running, wanted })
         });
@@ -72,7 +72,11 @@ impl Machine {
     ) -> Result<(), Fault> {
         let after = self.versions();
         for purged in change.before.keys().filter(|it| !after.contains_key(*it)) {
-            History::forget(&mut self.state.layers, &own_list(purged), moment.revision)?;
+            History::forget(
+                &mut self.kernel.state.layers,
+                &own_list(purged),
+                moment.revision,
+            )?;
         }
         for (plugin, versions) in after {
             let before = change.before.get(&plugin).copied().unwrap_or_default();
@@ -80,18 +84,18 @@ impl Machine {
                 continue;
             }
             let item = Item::Plugin(plugin.clone());
-            let mut applications = records(&self.state.layers)?.into_iter();
+            let mut applications = records(&self.kernel.state.layers)?.into_iter();
             let (list, items) = match applications.find(|it| it.1.items.contains(&item)) {
                 Some((name, record)) => (name, record.items),
                 None => (own_list(&plugin), [].into()),
             };
             // A rollback that waits for another plugin's migration goes on, and stays the newest.
-            let waiting = History::of(&self.state.layers, &list)?.waiting;
+            let waiting = History::of(&self.kernel.state.layers, &list)?.waiting;
             let goes_on = waiting.is_some_and(|it| it.plugin != plugin);
             if !goes_on {
                 self.close_other_kind(moment, &list, change.kind)?;
             }
-            let mut history = History::of(&self.state.layers, &list)?;
+            let mut history = History::of(&self.kernel.state.layers, &list)?;
             let rollback = history.deploys.pop_if(|_| goes_on);
             let values = [(item, before.running.map(Value::Digest))].into();
             // Failed rollbacks must not push out their target.
@@ -106,17 +110,17 @@ impl Machine {
                 time: moment.now,
                 began: moment.now,
                 is_finished: true,
-                was_open: self.state.policy.is_open(),
+                was_open: self.features.policy.is_open(),
                 items,
                 values,
                 ..PastDeploy::default()
             };
             for mut entry in [own].into_iter().chain(rollback) {
-                entry.number = next_number(&mut self.state.layers, moment.revision)?;
+                entry.number = next_number(&mut self.kernel.state.layers, moment.revision)?;
                 history.deploys.push(entry);
             }
             history.trim();
-            history.save(&mut self.state.layers, &list, moment.revision);
+            history.save(&mut self.kernel.state.layers, &list, moment.revision);
         }
         Ok(())
     }

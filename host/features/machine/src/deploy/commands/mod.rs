@@ -34,7 +34,7 @@ impl Machine {
             Command::Site { change, .. } => matches!(change, SiteChange::RollBack(_)),
             _ => false,
         };
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         if counts && let count @ 1.. = changes(layers)? {
             layers.set_value(changes_key(), &(count + 1), moment.revision);
         }
@@ -48,7 +48,7 @@ impl Machine {
         deployment: &Deployment,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        if changes(&self.state.layers)? != deployment.changes_seen {
+        if changes(&self.kernel.state.layers)? != deployment.changes_seen {
             let code = RejectionCode::Rejected(OUTDATED.into());
             let message = "the cluster has changed since these steps were planned";
             return Ok(Err(Rejection::new(code, message)));
@@ -60,7 +60,7 @@ impl Machine {
     }
 
     fn settle_settings(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let state = &mut self.state;
+        let state = &mut self.kernel.state;
         let (catalogue, migrations) = (&state.catalogue, &state.migrations);
         settings::staged::settle(
             &mut state.layers,
@@ -78,11 +78,11 @@ impl Machine {
         steps: &[Step],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         let count = changes(layers)?;
         layers.set_value(changes_key(), &(count + 1), moment.revision);
         for (at, step) in steps.iter().enumerate() {
-            let layers = &mut self.state.layers;
+            let layers = &mut self.kernel.state.layers;
             if let Step::Record(run, items) = step {
                 let mut all = records(layers)?;
                 let record = all.entry(application.to_owned()).or_default();

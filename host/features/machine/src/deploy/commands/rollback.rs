@@ -19,6 +19,14 @@ use crate::sites;
 use crate::time::Moment;
 
 impl Machine {
+    pub(super) fn values(&self) -> Values<'_> {
+        Values {
+            layers: &self.kernel.state.layers,
+            catalogue: &self.kernel.state.catalogue,
+            policy: self.policy(),
+        }
+    }
+
     /// Remembers the values of the items that a run is about to change. If an item is remembered already, that value stays.
     pub(super) fn remember(
         &mut self,
@@ -31,8 +39,8 @@ impl Machine {
         if is_numbered {
             self.close_other_kind(moment, application, kind)?;
         }
-        let record = records(&self.state.layers)?.remove(application);
-        let mut history = History::of(&self.state.layers, application)?;
+        let record = records(&self.kernel.state.layers)?.remove(application);
+        let mut history = History::of(&self.kernel.state.layers, application)?;
         let open = (history.deploys).pop_if(|it| !it.is_finished || it.run == run);
         // Without numbers, the first deploy is not remembered, also if it goes on after a migration.
         if !is_numbered && (record.as_ref()).is_none_or(|it| open.is_none() && it.run == run) {
@@ -40,24 +48,24 @@ impl Machine {
         }
         let mut deploy = open.unwrap_or_else(|| PastDeploy {
             began: moment.now,
-            was_open: self.state.policy.is_open(),
+            was_open: self.features.policy.is_open(),
             items: record.unwrap_or_default().items,
             ..PastDeploy::default()
         });
         if is_numbered {
             deploy.kind = kind;
             if deploy.number == 0 {
-                deploy.number = next_number(&mut self.state.layers, moment.revision)?;
+                deploy.number = next_number(&mut self.kernel.state.layers, moment.revision)?;
             }
         }
         (deploy.run, deploy.principal, deploy.time) = (run, principal.to_owned(), moment.now);
         for item in changed {
-            let value = Values::of(&self.state).get(item)?;
+            let value = self.values().get(item)?;
             deploy.values.entry(item.clone()).or_insert(value);
         }
         history.deploys.push(deploy);
         history.waiting = None;
-        history.save(&mut self.state.layers, application, moment.revision);
+        history.save(&mut self.kernel.state.layers, application, moment.revision);
         Ok(())
     }
 
@@ -69,7 +77,7 @@ impl Machine {
         list: &str,
         next: ChangeKind,
     ) -> Result<(), Fault> {
-        let mut history = History::of(&self.state.layers, list)?;
+        let mut history = History::of(&self.kernel.state.layers, list)?;
         let Some(open) = history.deploys.last_mut().filter(|it| !it.is_finished) else {
             return Ok(());
         };
@@ -78,7 +86,7 @@ impl Machine {
             (true, _) => self.finish_deploy(moment, list)?,
             (false, _) => {
                 open.is_finished = true;
-                history.save(&mut self.state.layers, list, moment.revision);
+                history.save(&mut self.kernel.state.layers, list, moment.revision);
             }
         }
         Ok(())
@@ -87,7 +95,7 @@ impl Machine {
     /// Numbers the deploys from before cluster version 17. Each list also gets an entry for the
     /// state before its oldest deploy, so that a rollback can name it.
     pub(crate) fn number_deploys(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         for (application, record) in records(layers)? {
             let mut history = History::of(layers, &application)?;
             let began = history.deploys.first().map_or(record.began, |it| it.began);
@@ -112,8 +120,8 @@ impl Machine {
         moment: &Moment<'_>,
         application: &str,
     ) -> Result<(), Fault> {
-        let mut history = History::of(&self.state.layers, application)?;
-        let sites_before = history.sites(&self.state.catalogue);
+        let mut history = History::of(&self.kernel.state.layers, application)?;
+        let sites_before = history.sites(&self.kernel.state.catalogue);
         let Some(mut deploy) = history.deploys.pop_if(|it| !it.is_finished) else {
             return Ok(());
         };
@@ -133,21 +141,18 @@ impl Machine {
         for (item, before) in std::mem::take(&mut deploy.values) {
             // The value of a user does not show a new secret, and a rollback removes endpoints later.
             let is_late = deploy.kind.is_rollback() && matches!(item, Item::Endpoint(_));
-            if matches!(item, Item::User(_))
-                || is_late
-                || Values::of(&self.state).get(&item)? != before
-            {
+            if matches!(item, Item::User(_)) || is_late || self.values().get(&item)? != before {
                 deploy.values.insert(item, before);
             }
         }
-        let record = records(&self.state.layers)?.remove(application);
+        let record = records(&self.kernel.state.layers)?.remove(application);
         if !deploy.values.is_empty() || record.is_some_and(|it| it.items != deploy.items) {
             history.deploys.push(deploy);
         }
         history.trim();
-        history.save(&mut self.state.layers, application, moment.revision);
-        if history.sites(&self.state.catalogue) != sites_before {
-            sites::sweep_soon(&mut self.state.layers, moment)?;
+        history.save(&mut self.kernel.state.layers, application, moment.revision);
+        if history.sites(&self.kernel.state.catalogue) != sites_before {
+            sites::sweep_soon(&mut self.kernel.state.layers, moment)?;
         }
         Ok(())
     }
@@ -156,8 +161,9 @@ impl Machine {
     fn corrected_by(&self, deploy: &PastDeploy) -> Result<Option<TimeNs>, Fault> {
         let mut newest = None;
         let plugins = deploy.values.keys().filter_map(plugin_of);
-        for record in plugins.filter_map(|it| self.state.catalogue.record(it)) {
-            let corrected = migrations::History::of(&self.state.layers, record.id)?.corrected;
+        for record in plugins.filter_map(|it| self.kernel.state.catalogue.record(it)) {
+            let corrected =
+                migrations::History::of(&self.kernel.state.layers, record.id)?.corrected;
             newest = newest.max(corrected.filter(|it| it[0] >= deploy.began).map(|it| it[1]));
         }
         Ok(newest)
@@ -172,7 +178,7 @@ impl Machine {
         application: &str,
         run: u64,
     ) -> Result<(), Fault> {
-        let layers = &mut self.state.layers;
+        let layers = &mut self.kernel.state.layers;
         let mut history = History::of(layers, application)?;
         let newest = history.deploys.len().saturating_sub(1);
         let taken_back = match history.deploys.last().map(|it| it.kind) {
@@ -205,16 +211,16 @@ impl Machine {
         (plugin, component): (String, Digest),
         steps: &[Step],
     ) -> Result<(), Fault> {
-        let mut history = History::of(&self.state.layers, application)?;
+        let mut history = History::of(&self.kernel.state.layers, application)?;
         if let Some(deploy) = history.deploys.last() {
             history.waiting = Some(Waiting {
-                fingerprint: deploy.fingerprint(&self.state, &plugin)?,
+                fingerprint: deploy.fingerprint(&self.values(), &plugin)?,
                 plugin,
                 component,
                 principal: principal.to_owned(),
                 steps: steps.to_vec(),
             });
-            history.save(&mut self.state.layers, application, moment.revision);
+            history.save(&mut self.kernel.state.layers, application, moment.revision);
         }
         Ok(())
     }
@@ -228,13 +234,13 @@ impl Machine {
     ) -> Result<(), Fault> {
         // Calls change the catalogue too, when they empty a database. These must not pay for reading the histories.
         let is_same = before.records().all(|(name, old)| {
-            let new = self.state.catalogue.record(name);
+            let new = self.kernel.state.catalogue.record(name);
             new.is_some_and(|new| new.active == old.active && new.failed == old.failed)
         });
         if is_same || self.cluster_version() < VERSION_STEPS {
             return Ok(());
         }
-        let applications = records(&self.state.layers)?;
+        let applications = records(&self.kernel.state.layers)?;
         for application in applications.keys() {
             self.forget_purged(moment, application, before)?;
             self.resume_rollback(moment, application, events)?;
@@ -243,10 +249,10 @@ impl Machine {
         self.settle_settings(moment)?;
         for application in applications.keys() {
             // A deploy that ends with a migration has no later command.
-            let history = History::of(&self.state.layers, application)?;
+            let history = History::of(&self.kernel.state.layers, application)?;
             if let Some(deploy) = history.deploys.last()
                 && !deploy.is_finished
-                && deploy.is_in_force(&self.state)?
+                && deploy.is_in_force(&self.values())?
             {
                 self.finish_deploy(moment, application)?;
             }
@@ -261,16 +267,16 @@ impl Machine {
         application: &str,
         before: &Catalogue,
     ) -> Result<(), Fault> {
-        let mut history = History::of(&self.state.layers, application)?;
+        let mut history = History::of(&self.kernel.state.layers, application)?;
         let is_purged = |name: &String| {
-            before.record(name).is_some() && self.state.catalogue.record(name).is_none()
+            before.record(name).is_some() && self.kernel.state.catalogue.record(name).is_none()
         };
         let values = history.deploys.iter_mut().map(|it| &mut it.values);
         let purged = values
             .flat_map(|it| it.extract_if(.., |item, _| plugin_of(item).is_some_and(is_purged)));
         if purged.count() > 0 {
             history.waiting = None;
-            history.save(&mut self.state.layers, application, moment.revision);
+            history.save(&mut self.kernel.state.layers, application, moment.revision);
         }
         Ok(())
     }
@@ -283,7 +289,7 @@ impl Machine {
         application: &str,
         events: &mut Vec<Event>,
     ) -> Result<(), Fault> {
-        let state = &mut self.state;
+        let state = &mut self.kernel.state;
         let mut history = History::of(&state.layers, application)?;
         let Some(waiting) = history.waiting.take() else {
             return Ok(());
@@ -297,12 +303,12 @@ impl Machine {
         history.save(&mut state.layers, application, moment.revision);
         if let Some(deploy) = history.deploys.last()
             && has_taken_over
-            && deploy.fingerprint(state, &waiting.plugin)? == waiting.fingerprint
+            && deploy.fingerprint(&self.values(), &waiting.plugin)? == waiting.fingerprint
         {
             let by = (application, &*waiting.principal);
             // After a rejection the deploy stays in the history, and the next rollback finishes this one.
             if let Err(rejection) = self.apply_steps(moment, by, &waiting.steps, events)?
-                && !self.is_replay
+                && !self.kernel.observer.is_replay
             {
                 let reason = rejection.message;
                 tracing::warn!(
@@ -318,9 +324,11 @@ impl Machine {
     /// The digests of the sites to which the rollbacks of all applications can return.
     pub(crate) fn remembered_sites(&self) -> Result<BTreeSet<Digest>, Fault> {
         let mut sites = BTreeSet::new();
-        for application in records(&self.state.layers)?.keys() {
-            sites
-                .extend(History::of(&self.state.layers, application)?.sites(&self.state.catalogue));
+        for application in records(&self.kernel.state.layers)?.keys() {
+            sites.extend(
+                History::of(&self.kernel.state.layers, application)?
+                    .sites(&self.kernel.state.catalogue),
+            );
         }
         Ok(sites)
     }

@@ -169,7 +169,7 @@ impl<'a> Planner<'a> {
     /// Warns if a plugin begins to log users in under a name that the rules know from before.
     pub(super) fn check_issuer_name(&mut self, name: &str) {
         let mut identities = self.view.policy.rules.keys();
-        if !self.view.catalogue.is_issuer(name)
+        if !self.view.logins().is_issuer(name)
             && identities.any(|it| issuer_and_user(it).is_some_and(|it| it.0 == name))
         {
             self.plan.warnings.push(format!(

@@ -11,10 +11,7 @@ use serde_bytes::ByteBuf;
 
 use super::{Audit, UNKNOWN_MAX};
 use crate::Fault;
-use crate::data::tables::indexes::Indexes;
 use crate::plugins::catalogue::Installed;
-use crate::plugins::migrations::chains;
-use crate::sandbox::Plugin;
 use crate::view::{Dependencies, View};
 
 /// The most ranges and runs that are remembered. With more, any command makes all runs stale.
@@ -70,33 +67,6 @@ impl Readers {
         let requests = written.0.iter().filter(|key| tables.contains(&key[0]));
         let requests = WrittenKeys(requests.cloned().collect());
         !self.reads.touched_by(&requests).is_empty()
-    }
-}
-
-impl Plugin {
-    /// Whether it can read the rows that another version writes.
-    pub fn reads_rows_of(&self, other: &Self) -> bool {
-        let (own, version) = (self.description(), other.description().state_version);
-        (own.state_version == version || own.reads_state_versions.contains(&version))
-            && self.needs_no_step_after(other)
-    }
-
-    /// Whether it has exactly the steps of another version.
-    pub(crate) fn has_steps_of(&self, other: &Self) -> bool {
-        let [own, other] = [self, other].map(|it| it.steps.names().map(|it| it.0));
-        own.eq(other)
-    }
-
-    /// Whether no step changes a row on the way from another version to this one.
-    pub(crate) fn needs_no_step_after(&self, other: &Self) -> bool {
-        self.has_steps_of(other)
-            || chains::chain_between(other, self, false).is_some_and(|it| it.is_idle())
-    }
-
-    /// Whether it has an index that another version does not maintain.
-    pub fn adds_indexes_to(&self, other: &Self) -> bool {
-        let added = Indexes::of(self.schema()).without(&Indexes::of(other.schema()).prefixes());
-        !added.prefixes().is_empty()
     }
 }
 

@@ -2,6 +2,8 @@
 
 mod respond;
 
+pub use respond::turn_is_over;
+
 use std::collections::BTreeSet;
 
 use hostd_protocol::cluster_version::VERSION_FIRST_ATTEMPTS;
@@ -12,8 +14,8 @@ use hostd_store::Writes;
 use super::endpoints::{self, Pauses};
 use super::{AttemptTimes, OutboxVersion, Queue, rows};
 use crate::Fault;
+use crate::kernel::overlay_is_full;
 use crate::machine::Machine;
-use crate::machine::commit::overlay_is_full;
 use crate::sandbox::Event;
 use crate::time::Moment;
 use respond::Handled;
@@ -30,7 +32,7 @@ impl Machine {
         change: &OutboxChange,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let (layers, mut writes) = (&self.kernel.state.layers, Writes::new());
         let version = self.cluster_version();
         let count = match change {
             OutboxChange::SetEndpoint(new) => {
@@ -65,20 +67,20 @@ impl Machine {
         };
         if count.is_ok() {
             if version >= VERSION_FIRST_ATTEMPTS {
-                endpoints::begin_logging(&self.state.layers, &mut writes)?;
+                endpoints::begin_logging(&self.kernel.state.layers, &mut writes)?;
             }
-            OutboxVersion::count_change(&self.state.layers, &mut writes)?;
-            self.state.write(writes, moment.revision)?;
+            OutboxVersion::count_change(&self.kernel.state.layers, &mut writes)?;
+            self.write(writes, moment.revision)?;
         }
         Ok(count.map(|count| Reply::Integer(count as i64)))
     }
 
     /// Called when the cluster gets the version that logs first attempts. Without endpoints, the first one does this.
     pub(crate) fn begin_logging_attempts(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let (layers, mut writes) = (&self.kernel.state.layers, Writes::new());
         if !endpoints::backlogs(layers)?.is_empty() {
             endpoints::begin_logging(layers, &mut writes)?;
-            self.state.write(writes, moment.revision)?;
+            self.write(writes, moment.revision)?;
         }
         Ok(())
     }
@@ -90,11 +92,11 @@ impl Machine {
         endpoint: &str,
         id: RequestId,
     ) -> Result<Outcome, Fault> {
-        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let (layers, mut writes) = (&self.kernel.state.layers, Writes::new());
         endpoints::begin_logging(layers, &mut writes)?;
         let mut queue = Queue::new(layers, &mut writes, endpoint);
         queue.change_times(id, |times| times.first = times.first.or(Some(moment.now)))?;
-        self.state.write(writes, moment.revision)?;
+        self.write(writes, moment.revision)?;
         Ok(Ok(Reply::Ok))
     }
 
@@ -104,7 +106,7 @@ impl Machine {
         moment: &Moment<'_>,
         after: u64,
     ) -> Result<Outcome, Fault> {
-        let (layers, mut writes) = (&self.state.layers, Writes::new());
+        let (layers, mut writes) = (&self.kernel.state.layers, Writes::new());
         if !Pauses::are_newer_than(layers, after)? {
             if endpoints::backlogs(layers)?.is_empty() {
                 Pauses::load(layers)?.save(&mut writes);
@@ -117,7 +119,7 @@ impl Machine {
                 );
                 OutboxVersion::count_change(layers, &mut writes)?;
             }
-            self.state.write(writes, moment.revision)?;
+            self.write(writes, moment.revision)?;
         }
         Ok(Ok(Reply::Ok))
     }
@@ -129,7 +131,7 @@ impl Machine {
         endpoint: Option<&str>,
         change: fn(&mut Pauses, Option<&str>),
     ) -> Result<Result<usize, Rejection>, Fault> {
-        let layers = &self.state.layers;
+        let layers = &self.kernel.state.layers;
         let count = match endpoint {
             Some(name) => endpoints::backlog(layers, name)?.map(|_| 1),
             None => Ok(endpoints::backlogs(layers)?.len()),
@@ -147,14 +149,14 @@ impl Machine {
         selection: &Selection,
         mut change: impl FnMut(&mut Self, RequestId) -> Result<Result<Option<u64>, Rejection>, Fault>,
     ) -> Result<Result<usize, Rejection>, Fault> {
-        if let Err(unknown) = endpoints::backlog(&self.state.layers, &selection.endpoint)? {
+        if let Err(unknown) = endpoints::backlog(&self.kernel.state.layers, &selection.endpoint)? {
             return Ok(Err(unknown));
         }
         if selection.ids.len() > REQUESTS_MAX {
             let message = format!("at most {REQUESTS_MAX} requests can be named at once");
             return Ok(Err(Rejection::new(RejectionCode::InvalidArgument, message)));
         }
-        let fuel_end = self.state.system.running.fuel + self.state.limits.fuel_per_command;
+        let fuel_end = self.kernel.fuel() + self.kernel.state.limits.fuel_per_command;
         let (mut count, mut bytes) = (0, 0);
         let mut seen = BTreeSet::new();
         for &id in selection.ids.iter().filter(|id| seen.insert(**id)) {
@@ -169,7 +171,7 @@ impl Machine {
                 Err(later) if count == 0 => return Ok(Err(later)),
                 Err(_) => break,
             }
-            if bytes >= STEP_BYTES || self.state.system.running.fuel >= fuel_end {
+            if bytes >= STEP_BYTES || self.kernel.fuel() >= fuel_end {
                 break;
             }
         }
@@ -182,7 +184,8 @@ impl Machine {
         moment: &Moment<'_>,
         (endpoint, id): (&str, RequestId),
     ) -> Result<Option<Rejection>, Fault> {
-        let failed = Queue::new(&self.state.layers, &mut Writes::new(), endpoint).failed(id)?;
+        let failed =
+            Queue::new(&self.kernel.state.layers, &mut Writes::new(), endpoint).failed(id)?;
         let is_old = failed.is_some_and(|it| {
             let age_ms = moment.now.saturating_sub(it.request.created) / 1_000_000;
             it.response.is_none() && age_ms >= KEY_LIFETIME_MS
@@ -222,7 +225,7 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Result<Option<u64>, Rejection>, Fault> {
         let mut no_writes = Writes::new();
-        let queue = Queue::new(&self.state.layers, &mut no_writes, endpoint);
+        let queue = Queue::new(&self.kernel.state.layers, &mut no_writes, endpoint);
         let Some(mut failed) = queue.failed(id)? else {
             return Ok(Ok(queue.was_pending(id)?.then_some(0)));
         };
@@ -240,7 +243,7 @@ impl Machine {
             &[&moment.seed[..], &id.to_le_bytes()].concat(),
         );
         let own = Moment {
-            now: self.state.advance(moment.now),
+            now: self.kernel.state.advance(moment.now),
             seed: seed.first_chunk().expect("a hash has 32 bytes"),
             ..*moment
         };

@@ -9,20 +9,22 @@ use hostd_protocol::cluster_version::{VERSION_BAD_STATUS, VERSION_FIRST_ATTEMPTS
 use hostd_protocol::operation::OUTBOX;
 use hostd_protocol::outbox::{Delivery, HttpResponse, RequestId, Undelivered};
 use hostd_protocol::text::shortened;
-use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 use hostd_store::{Table, Writes};
 
 use crate::Fault;
-use crate::machine::call::Origin;
-use crate::machine::commit::overlay_is_full;
-use crate::machine::logs::Cause;
-use crate::machine::turns::{Work, turn_is_over};
+use crate::kernel::{Run, Work, overlay_is_full};
 use crate::machine::{Called, Machine};
+use crate::observer::Cause;
 use crate::outbox::Queue;
+use crate::outbox::imports;
 use crate::outbox::rows::{self, Failed, Request};
 use crate::sandbox::Event;
 use crate::state::backoffs::Kind;
 use crate::time::Moment;
+
+/// Names handlers of responses in logs, profiles and backoffs. Fixed by the cluster version.
+const RESPONSE: &str = "response";
 
 /// Characters that are kept of why a request has failed. Fixed by the cluster version.
 const ERROR_CHARS_MAX: usize = 300;
@@ -49,6 +51,12 @@ pub(crate) enum Handled {
     Later(Rejection),
 }
 
+/// The refusal of a response whose entry has no fuel left for its handler. The next entry can take it.
+pub fn turn_is_over() -> Rejection {
+    let message = "the plugin's handlers have used the fuel of this log entry";
+    Rejection::new(RejectionCode::Busy, message)
+}
+
 impl Machine {
     /// Ends a request. The reply is 1 if this did, and 0 if it had ended before. A rejection leaves it as it is, and the
     /// leader proposes the same again later: `migrating`, `overloaded`, or `no_space` if the overlay is full.
@@ -69,7 +77,8 @@ impl Machine {
             attempts,
             outcome,
         } = delivery;
-        let request = Queue::new(&self.state.layers, &mut Writes::new(), &endpoint).ready(id)?;
+        let request =
+            Queue::new(&self.kernel.state.layers, &mut Writes::new(), &endpoint).ready(id)?;
         let Some(request) = request else {
             return Ok(Ok(Reply::Integer(0)));
         };
@@ -80,7 +89,7 @@ impl Machine {
         let times_key = rows::numbered_key(Table::AttemptTimes, &endpoint, id);
         let is_unsent = attempts == 0
             && self.cluster_version() >= VERSION_FIRST_ATTEMPTS
-            && self.state.layers.get(&times_key)?.is_none();
+            && self.kernel.state.layers.get(&times_key)?.is_none();
         let handled = match self.skip_handler(moment, &request) {
             // It may only have waited, so its handler must not end it. An operator decides.
             _ if is_unsent => Handled::Failed {
@@ -115,12 +124,12 @@ impl Machine {
 
     /// What becomes of a request whose handler may not run now. An operator's retry does not ask.
     fn skip_handler(&self, moment: &Moment<'_>, request: &Request) -> Option<Handled> {
-        let installed = self.state.catalogue.get(&request.plugin);
+        let installed = self.kernel.state.catalogue.get(&request.plugin);
         let installed = installed.filter(|_| !request.handler.is_empty())?;
-        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
-        let backoffs = &self.state.backoffs;
+        let kind = Kind::of_handler(installed.plugin.schema(), RESPONSE, &request.handler);
+        let backoffs = &self.kernel.state.backoffs;
         if backoffs.until(installed.id, kind, moment.now).is_none() {
-            let has_turn = self.has_turn(Work::Handlers(installed.id));
+            let has_turn = self.kernel.has_turn(Work::Handlers(installed.id));
             return (!has_turn).then(|| Handled::Later(turn_is_over()));
         }
         // A response that waits is only in the leader's memory, and many of them stop their endpoint.
@@ -148,7 +157,7 @@ impl Machine {
         let mut must_resend = true;
         let mut error = match outcome {
             _ if !request.handler.is_empty() => {
-                match self.run_handler(moment, (endpoint, id), request, outcome, events)? {
+                match self.call_handler(moment, (endpoint, id), request, outcome, events)? {
                     Ok(_) => return Ok(Handled::Done),
                     Err(later) if self.passes(&later) => return Ok(Handled::Later(later)),
                     Err(rejection) => {
@@ -167,7 +176,7 @@ impl Machine {
             error = format!("not delivered ({}: {message}), and {error}", code.as_str());
         }
         let error = shortened(&error, ERROR_CHARS_MAX).into_owned();
-        if !self.is_replay {
+        if !self.kernel.observer.is_replay {
             // As a string, whose line breaks are escaped: the plugin chose the message.
             let plugin = &request.plugin;
             tracing::warn!(
@@ -193,12 +202,12 @@ impl Machine {
 
     /// Whether a handler's rejection goes away by itself. Writes that do not fit into a half-empty overlay may never fit.
     fn passes(&self, rejection: &Rejection) -> bool {
-        let is_crowded = self.overlay_bytes() > self.state.limits.overlay_bytes_max / 2;
+        let is_crowded = self.overlay_bytes() > self.kernel.state.limits.overlay_bytes_max / 2;
         rejection.code.is_for_now() || (is_crowded && *rejection == overlay_is_full())
     }
 
     /// Runs a handler in the database of its request, with the version of the plugin that runs now.
-    fn run_handler(
+    fn call_handler(
         &mut self,
         moment: &Moment<'_>,
         (endpoint, id): (&str, RequestId),
@@ -207,47 +216,44 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let plugin = &request.plugin;
-        let installed = self.state.catalogue.get(plugin);
+        let installed = self.kernel.state.catalogue.get(plugin);
         let Some(installed) = installed.filter(|one| one.id < request.plugins_below) else {
             let what = installed.map_or("removed", |_| "purged");
             let message = format!("the plugin '{plugin}' was {what} after it made the request");
             return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
         };
         let installed = Arc::clone(installed);
-        if self.state.writes_wait(installed.id) {
+        if self.kernel.state.writes_wait(installed.id) {
             let message = format!(
                 "the state of '{plugin}' is being migrated; its handlers run when that is done"
             );
             return Ok(Err(Rejection::new(RejectionCode::Migrating, message)));
         }
-        let cause = Cause::Response(&request.handler, request.source);
-        let counters = installed
-            .usage_metrics
-            .handler("response", request.handler.as_bytes());
-        let origin = Origin::of_host(cause, counters, 0, request.database);
-        let fuel_before = self.state.system.running.fuel;
-        let handler = (request.handler.clone(), request.context.to_vec());
-        let result = self.run(
-            moment,
-            origin,
-            &installed,
-            Access::Write,
-            events,
-            |instance, task| instance.respond(task, handler, outcome.clone()),
-        )?;
-        let fuel = self.state.system.running.fuel - fuel_before;
-        let kind = Kind::of_response(installed.plugin.schema(), &request.handler);
-        let whose = (Work::Handlers(installed.id), installed.id, kind);
-        self.count_run(moment, whose, &result, fuel);
-        if self.recorder.is_some() {
-            let called = Called::Handler {
-                name: request.handler.clone(),
-                endpoint: endpoint.to_owned(),
-                id,
-                status: outcome.as_ref().ok().map(|response| response.status),
-            };
-            self.record_call(moment, "", Some(&installed), called, (&result, fuel));
-        }
+        let name = &*request.handler;
+        let counters = installed.usage_metrics.handler(RESPONSE, name.as_bytes());
+        let cause = Cause::Handler {
+            kind: RESPONSE,
+            name,
+        };
+        let run = Run {
+            attachment: request.source.map(|source| Arc::new(source) as _),
+            ..Run::of_host(&installed, request.database, cause, counters)
+        };
+        let called = || Called::Handler {
+            name: name.to_owned(),
+            endpoint: endpoint.to_owned(),
+            id,
+            status: outcome.as_ref().ok().map(|response| response.status),
+        };
+        let fuel_before = self.kernel.fuel();
+        let result = self.run_handler(moment, run, events, called, |instance, task| {
+            imports::respond(instance, task, request, outcome.clone())
+        })?;
+        let fuel = self.kernel.fuel() - fuel_before;
+        let kind = Kind::of_handler(installed.plugin.schema(), RESPONSE, &request.handler);
+        let work = Work::Handlers(installed.id);
+        self.kernel
+            .count_run(moment, work, installed.id, kind, &result, fuel);
         Ok(result)
     }
 
@@ -259,13 +265,13 @@ impl Machine {
         change: impl FnOnce(&mut Queue<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let mut writes = Writes::new();
-        let queue = Queue::new(&self.state.layers, &mut writes, endpoint);
+        let queue = Queue::new(&self.kernel.state.layers, &mut writes, endpoint);
         let result = change(&mut queue.in_version(self.cluster_version()))?;
-        self.state.write(writes, moment.revision)?;
+        self.write(writes, moment.revision)?;
         Ok(result)
     }
 
     pub(crate) fn is_overlay_full(&self) -> bool {
-        self.overlay_bytes() > self.state.limits.overlay_bytes_max
+        self.overlay_bytes() > self.kernel.state.limits.overlay_bytes_max
     }
 }

@@ -73,5 +73,9 @@ fn of_invariant(scope: &Scope) -> Result<(&Task, &Pending), Rejection> {
             "only an invariant can see pending requests; a command needs its own record of them",
         )
     };
-    Ok((task, task.pending.as_deref().ok_or_else(refusal)?))
+    // The plugins that an invariant calls have its attachment too.
+    let own = task
+        .attached()
+        .filter(|it: &&Pending| it.name == *task.plugin_name);
+    Ok((task, own.ok_or_else(refusal)?))
 }

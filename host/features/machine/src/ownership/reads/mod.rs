@@ -148,7 +148,10 @@ impl OwnershipChecks {
     /// Whether they have anything to check in a call.
     pub(super) fn cover(&self, policy: &Policy, target: &Target, identity: &str) -> bool {
         let judge = self.version.as_ref().unwrap_or(&target.installed.plugin);
-        (self.fallback.is_some() || !judge.ownership.as_ref().is_ok_and(Vec::is_empty))
+        (self.fallback.is_some()
+            || !super::declared_checks(judge)
+                .as_ref()
+                .is_ok_and(Vec::is_empty))
             && *judge.description().name == *target.installed.name
             && Self::apply_to(policy, identity)
     }
@@ -240,7 +243,7 @@ impl OwnershipReader<'_> {
 
 impl<'a> Check<'a> {
     fn check(&mut self, sent: &[ByteBuf], real: Option<&Outcome>) -> Result<(), Fault> {
-        if let Err(problem) = &self.judge.0.ownership {
+        if let Err(problem) = super::declared_checks(&self.judge.0) {
             self.give_up(&format!("the declarations are wrong: {problem}"));
             return Ok(());
         }
@@ -264,7 +267,7 @@ impl<'a> Check<'a> {
             _ if ran.has_replaced_database => self.give_up("the call replaces a whole database"),
             _ => {}
         }
-        for (plugin, logins) in self.view.catalogue.logins() {
+        for (plugin, logins) in crate::logins::issuers::all(&self.view.catalogue) {
             let made = logins.made_by(plugin, &ran.writes)?.into_iter();
             (self.callers).extend(made.map(|it| (it.identity, Some(it.claims))));
         }
@@ -273,12 +276,14 @@ impl<'a> Check<'a> {
     }
 
     fn declared(&self, table: &str, action: OwnershipAction) -> Option<&'a Ownership> {
-        let mut all = self.judge.0.ownership().iter();
+        let mut all = super::ownership_of(&self.judge.0).iter();
         all.find(|it| it.table == table && it.action == action)
     }
 
     fn has_check(&self, table: &str) -> bool {
-        self.judge.0.ownership().iter().any(|it| it.table == table)
+        super::ownership_of(&self.judge.0)
+            .iter()
+            .any(|it| it.table == table)
     }
 
     /// `None` if this call may do that with every row of the table.

@@ -70,10 +70,10 @@ impl Check<'_> {
         let caller = (&*call.identity, call.claims.as_ref());
         let mut task = self.task(&installed.plugin, call.database, caller);
         task.layers.reads = overlay.is_empty().then(Box::default);
-        task.is_checked = true;
+        task.reads_whole_rows = true;
         if let Some(logged) = &call.logged {
             task.access = description.access;
-            task.logins = installed.record.logins;
+            task.host_space = installed.record.host_space;
             task.revision = logged.revision;
             task.generator = Generator::new(&logged.seed, logged.revision.position, 0);
             task.databases.next_number = logged.unused_number;

@@ -3,6 +3,7 @@
 //! Except for `commands`, it must not know: how a plugin is installed, and who calls it.
 
 pub(crate) mod commands;
+mod past;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -28,7 +29,6 @@ use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::keyspace::prefetch::KeyPatterns;
 use crate::data::keyspace::usage::{Usage, Usages};
-use crate::logins::Logins;
 use crate::sandbox::{
     Blueprint, CommandUsage, CompileError, Engine, InstancePool, Plugin, UsageMetrics,
 };
@@ -54,9 +54,9 @@ pub(crate) struct Record {
     /// Empty if it has only ever had the database with which it began. It follows the other fields in the row.
     #[serde(skip)]
     databases: Vec<Database>,
-    /// `None` unless the version that runs imports `logins`. It follows the databases in the row.
+    /// See [`Keeper`](crate::sandbox::Keeper). `None` unless the version that runs has one. It follows the databases in the row.
     #[serde(skip)]
-    pub(crate) logins: Option<Logins>,
+    pub(crate) host_space: Option<u32>,
 }
 
 /// A kept version.
@@ -204,19 +204,19 @@ impl Record {
             limits: Vec::new(),
             failed: None,
             databases: Vec::new(),
-            logins: None,
+            host_space: None,
         }
     }
 
     /// The row that holds it.
     pub(crate) fn row(&self, name: &str) -> (Key, Option<Value>) {
         let has_more =
-            self.logins.is_some() || self.databases.iter().any(|it| !it.moved.is_empty());
+            self.host_space.is_some() || self.databases.iter().any(|it| !it.moved.is_empty());
         let databases = Some(&self.databases).filter(|all| has_more || !all.is_empty());
         let mut row = encode_with(self, databases);
         if has_more {
             let moved: Vec<_> = self.databases.iter().map(|it| &it.moved).collect();
-            row.extend(encode_with(&moved, self.logins.as_ref()));
+            row.extend(encode_with(&moved, self.host_space.as_ref()));
         }
         (Table::Catalogue.key(&[name.as_bytes()]), Some(row.into()))
     }
@@ -228,7 +228,7 @@ impl Record {
         }
         if !rest.is_empty() {
             let moved: Vec<_>;
-            (moved, record.logins) = decode_with(rest)?;
+            (moved, record.host_space) = decode_with(rest)?;
             for (database, moved) in record.databases.iter_mut().zip(moved) {
                 database.moved = moved;
             }
@@ -280,10 +280,10 @@ impl Record {
         }
     }
 
-    /// The keys, bytes and timers of all its databases, and the rows of its logins.
+    /// The keys, bytes and timers of all its databases, and the rows of its host space.
     pub(crate) fn usage(&self, usages: &Usages) -> Usage {
         let of = |number| usages.get(&number).copied().unwrap_or_default();
-        let mut sum = self.logins.map(|it| of(it.0)).unwrap_or_default();
+        let mut sum = self.host_space.map(of).unwrap_or_default();
         for database in self.databases() {
             sum.timers += of(database.timers).timers;
             for space in database.spaces() {

@@ -3,6 +3,7 @@
 use hostd_schema::Schema;
 use hostd_schema::steps::{Chain, Direction, Standing};
 
+use crate::data::tables::indexes::Indexes;
 use crate::sandbox::Plugin;
 
 /// The way from one version's rows to another's, if the steps of one begin with those of the other.
@@ -39,4 +40,30 @@ pub(crate) fn backward(old: &Plugin, new: &Plugin, count: usize) -> Chain {
 pub(crate) fn guarded(old: &Plugin, new: &Plugin, count: usize) -> Chain {
     let first = old.steps.all().len().saturating_sub(count);
     Chain::rollback([old.schema(), new.schema()], &old.steps, first)
+}
+
+impl Plugin {
+    /// Whether it can read the rows that another version writes.
+    pub fn reads_rows_of(&self, other: &Self) -> bool {
+        let (own, version) = (self.description(), other.description().state_version);
+        (own.state_version == version || own.reads_state_versions.contains(&version))
+            && self.needs_no_step_after(other)
+    }
+
+    /// Whether it has exactly the steps of another version.
+    pub(crate) fn has_steps_of(&self, other: &Self) -> bool {
+        let [own, other] = [self, other].map(|it| it.steps.names().map(|it| it.0));
+        own.eq(other)
+    }
+
+    /// Whether no step changes a row on the way from another version to this one.
+    pub(crate) fn needs_no_step_after(&self, other: &Self) -> bool {
+        self.has_steps_of(other) || chain_between(other, self, false).is_some_and(|it| it.is_idle())
+    }
+
+    /// Whether it has an index that another version does not maintain.
+    pub fn adds_indexes_to(&self, other: &Self) -> bool {
+        let added = Indexes::of(self.schema()).without(&Indexes::of(other.schema()).prefixes());
+        !added.prefixes().is_empty()
+    }
 }

@@ -7,7 +7,7 @@ use crate::sandbox::imports::{self, Imports};
 /// An exported schema without the properties that do not count.
 pub(in crate::sandbox) fn without_ignored(
     mut text: String,
-    imports: Imports,
+    imports: &Imports,
     plugin: &str,
 ) -> String {
     if !imports.has("triggers")

@@ -1,4 +1,4 @@
-//! Lists the interfaces of `wit/` that a plugin can import, and implements those that belong to no feature.
+//! Lists the interfaces of `wit/` that a plugin can import, and implements those that need no rows.
 
 mod caller;
 mod calls;
@@ -9,78 +9,75 @@ pub(super) mod random;
 use hostd_protocol::cluster_version as since;
 use wasmtime::component::{Component, Linker};
 
+use super::extensions::{Extensions, Import};
 use super::host::{HostState, Interface, charge};
 use crate::data::keyspace::imports::{databases, state};
 
-/// Links the functions of an interface.
-type Add = fn(&mut Interface<'_>) -> wasmtime::Result<()>;
-
-/// Every interface that a component may import, with the first cluster version that has it.
+/// The kernel's own interfaces. [`Extensions`] has the others.
 #[rustfmt::skip]
-const INTERFACES: &[(&str, u32, Option<Add>)] = &[
-    ("caller", since::VERSION_DATABASES, Some(caller::add_caller)),
-    ("calls", since::VERSION_CALLS, Some(calls::add)),
-    ("claims", since::VERSION_END_USERS, Some(caller::add_claims)),
-    ("clock", 0, Some(crate::time::imports::add_clock)),
-    ("databases", since::VERSION_DATABASES, Some(databases::add)),
-    ("deadlines", since::VERSION_SCHEMA, Some(crate::time::imports::add_deadlines)),
-    ("events", 0, Some(events::add)),
-    ("hashes", since::VERSION_TRIGGERS, Some(hashes::add)),
-    ("indexes", since::VERSION_PARTIAL_INDEXES, Some(add_marker)),
-    ("log", 0, Some(crate::plugins::logs::imports::add)),
-    ("logins", since::VERSION_LOGINS, Some(crate::logins::imports::add)),
-    ("migrations", since::VERSION_STEPS, None),
-    ("outbox", since::VERSION_OUTBOX, Some(crate::outbox::imports::add)),
-    ("pending", since::VERSION_PENDING, Some(crate::outbox::pending::imports::add)),
-    ("queries", since::VERSION_QUERIES, Some(crate::data::tables::imports::add_declared_queries)),
-    ("random", 0, Some(random::add)),
-    ("relations", since::VERSION_RELATIONS, Some(crate::data::tables::imports::add_relations)),
-    ("settings", since::VERSION_SETTINGS, Some(crate::data::settings::imports::add)),
-    ("state", 0, Some(state::add)),
-    ("tables", since::VERSION_TABLES, Some(crate::data::tables::imports::add)),
-    ("timer", 0, Some(crate::time::timers::imports::add)),
-    ("triggers", since::VERSION_TRIGGERS, Some(add_marker)),
-    ("typed", since::VERSION_SCHEMA, Some(add_marker)),
-    ("types", 0, None),
-    ("zones", since::VERSION_TRIGGERS, Some(crate::time::imports::add_zones)),
+const IMPORTS: &[Import] = &[
+    Import::new("caller", since::VERSION_DATABASES, caller::add_caller),
+    Import::new("calls", since::VERSION_CALLS, calls::add),
+    Import::new("claims", since::VERSION_END_USERS, caller::add_claims),
+    Import::new("clock", 0, crate::time::imports::add_clock),
+    Import::new("databases", since::VERSION_DATABASES, databases::add),
+    Import::new("deadlines", since::VERSION_SCHEMA, crate::time::imports::add_deadlines),
+    Import::new("events", 0, events::add),
+    Import::new("hashes", since::VERSION_TRIGGERS, hashes::add),
+    Import::new("indexes", since::VERSION_PARTIAL_INDEXES, add_marker),
+    Import::new("log", 0, crate::plugins::logs::imports::add),
+    Import::new("migrations", since::VERSION_STEPS, |_| Ok(())),
+    Import::new("queries", since::VERSION_QUERIES, crate::data::tables::imports::add_declared_queries),
+    Import::new("random", 0, random::add),
+    Import::new("relations", since::VERSION_RELATIONS, crate::data::tables::imports::add_relations),
+    Import::new("settings", since::VERSION_SETTINGS, crate::data::settings::imports::add),
+    Import::new("state", 0, state::add),
+    Import::new("tables", since::VERSION_TABLES, crate::data::tables::imports::add),
+    Import::new("timer", 0, crate::time::timers::imports::add),
+    Import::new("triggers", since::VERSION_TRIGGERS, add_marker),
+    Import::new("typed", since::VERSION_SCHEMA, add_marker),
+    Import::new("types", 0, |_| Ok(())),
+    Import::new("zones", since::VERSION_TRIGGERS, crate::time::imports::add_zones),
 ];
 
-/// The interfaces that a component imports: a bit for each of [`INTERFACES`].
-#[derive(Clone, Copy)]
-pub(crate) struct Imports(u64);
+fn all(extensions: &Extensions) -> impl Iterator<Item = &'static Import> + use<> {
+    IMPORTS.iter().chain(extensions.imports)
+}
+
+/// The interfaces that a component imports.
+#[derive(Clone)]
+pub(crate) struct Imports(Vec<&'static Import>);
 
 impl Imports {
-    pub(super) fn of(component: &Component) -> Self {
-        let all = INTERFACES.iter().enumerate();
+    pub(super) fn of(component: &Component, extensions: &Extensions) -> Self {
         Self(
-            all.map(|(bit, it)| u64::from(has(component, it.0)) << bit)
-                .sum(),
+            all(extensions)
+                .filter(|it| has(component, it.name))
+                .collect(),
         )
     }
 
-    pub(crate) fn has(self, interface: &str) -> bool {
-        let bit = INTERFACES.iter().position(|it| it.0 == interface);
-        self.0 & 1 << bit.expect("hostd has this interface") != 0
+    /// Whether the interface with this name is among them.
+    pub(crate) fn has(&self, interface: &str) -> bool {
+        self.0.iter().any(|it| it.name == interface)
     }
 
     /// The oldest cluster version that has all of them.
-    pub(super) fn cluster_version(self) -> u32 {
-        let imported = INTERFACES.iter().filter(|it| self.has(it.0));
-        imported.map(|it| it.1).max().unwrap_or(0)
+    pub(super) fn cluster_version(&self) -> u32 {
+        self.0.iter().map(|it| it.since).max().unwrap_or(0)
     }
 }
 
 /// The name under which components import an interface.
 pub(super) fn full_name(interface: &str) -> String {
-    assert!(INTERFACES.iter().any(|(name, ..)| *name == interface));
     format!("hostd:plugin/{interface}@0.1.0")
 }
 
-pub(super) fn full_names() -> Vec<String> {
-    INTERFACES
-        .iter()
-        .map(|(name, ..)| full_name(name))
-        .collect()
+/// The names of all interfaces, sorted.
+pub(super) fn full_names(extensions: &Extensions) -> Vec<String> {
+    let mut names: Vec<_> = all(extensions).map(|it| it.name).collect();
+    names.sort_unstable();
+    names.into_iter().map(full_name).collect()
 }
 
 /// Whether a component imports an interface.
@@ -89,12 +86,13 @@ pub(super) fn has(component: &Component, interface: &str) -> bool {
     ty.get_import(component.engine(), &name).is_some()
 }
 
-pub(super) fn linker(engine: &wasmtime::Engine) -> wasmtime::Result<Linker<HostState>> {
+pub(super) fn linker(
+    engine: &wasmtime::Engine,
+    extensions: &Extensions,
+) -> wasmtime::Result<Linker<HostState>> {
     let mut linker = Linker::new(engine);
-    for (name, _, add) in INTERFACES {
-        if let Some(add) = add {
-            add(&mut linker.instance(&full_name(name))?)?;
-        }
+    for import in all(extensions) {
+        (import.link)(&mut linker.instance(&full_name(import.name))?)?;
     }
     Ok(linker)
 }

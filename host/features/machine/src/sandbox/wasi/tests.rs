@@ -42,7 +42,7 @@ fn start(is_typed: bool, body: &str) -> Option<String> {
         .encode()
         .unwrap();
 
-    let engine = Engine::new().unwrap();
+    let engine = Engine::new(&crate::sandbox::Extensions::NONE).unwrap();
     let code = engine.unlinked(&component, Attempt::Committed).unwrap();
     let code = code.link(&linker(&engine.linker, &code.component).unwrap());
     let started = sorted(Probe::new(&engine, &code.unwrap())).unwrap();

@@ -29,13 +29,13 @@ const MARKS: &[u8] = b"imports";
 
 /// A table in one database of a running plugin.
 #[derive(Clone, Copy)]
-pub(crate) struct Place<'a> {
+pub(crate) struct NamedTable<'a> {
     pub(crate) installed: &'a Installed,
     pub(crate) layout: &'a Layout,
     pub(crate) space: [u8; 5],
 }
 
-impl<'a> Place<'a> {
+impl<'a> NamedTable<'a> {
     pub(crate) fn find(
         catalogue: &'a Catalogue,
         plugin: &str,
@@ -116,7 +116,7 @@ impl Edited {
     pub(crate) fn new(
         layers: &mut Layers,
         write: &Write,
-        places: &[Place<'_>],
+        places: &[NamedTable<'_>],
         refused_max: usize,
     ) -> Result<Self, Fault> {
         layers.forget_reads();
@@ -182,7 +182,7 @@ impl Edited {
         &mut self,
         layers: &mut Layers,
         purpose: Purpose,
-        places: &[Place<'_>],
+        places: &[NamedTable<'_>],
         refused_max: usize,
     ) -> Result<(), Fault> {
         let (mut followed, mut broken) = (BTreeSet::new(), Vec::new());
@@ -217,7 +217,7 @@ impl Edited {
     fn attempt(
         &mut self,
         layers: &mut Layers,
-        place: Place<'_>,
+        place: NamedTable<'_>,
         number: u64,
         work: impl FnOnce(&mut Tables<'_>, &mut Counts) -> Result<(), Stop>,
     ) -> Result<(), Fault> {
@@ -259,7 +259,7 @@ fn count_put(counts: &mut Counts, existed: bool) {
 
 /// Changes the rows of one part.
 struct Editor<'a> {
-    place: Place<'a>,
+    place: NamedTable<'a>,
     part: &'a Part,
     fields: Fields,
     /// The primary key of the present row.
@@ -396,7 +396,7 @@ impl Editor<'_> {
 
     /// Refuses a stored row to which the plugin's own code has given other index entries: those would stay behind.
     fn check_entries(&self, tables: &mut Tables<'_>, old: Option<&[u8]>) -> Result<(), Stop> {
-        let Place {
+        let NamedTable {
             installed,
             layout,
             space,

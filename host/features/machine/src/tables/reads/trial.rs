@@ -11,7 +11,7 @@ use hostd_schema::{Column, Fields, Invalid, Schema, StoredRow, Type, changed_fie
 use serde_json::Value;
 
 use super::TablesReader;
-use super::edits::{Edited, Marks, Place};
+use super::edits::{Edited, Marks, NamedTable};
 use crate::Fault;
 
 /// The most refused rows that a check lists.
@@ -20,7 +20,7 @@ const REFUSED_MAX: usize = 1000;
 impl TablesReader<'_> {
     /// What a write would do to this state. Quotas are not checked.
     pub fn check_write(&self, write: &Write) -> Result<Result<Checked, Rejection>, Fault> {
-        Ok(match Place::all(&self.view.catalogue, write) {
+        Ok(match NamedTable::all(&self.view.catalogue, write) {
             Ok(places) => Ok(Edited::new(
                 &mut self.view.layers.snapshot(),
                 write,
@@ -104,8 +104,8 @@ impl TablesReader<'_> {
     }
 
     /// The table of an edit, the primary key of its row, and its write.
-    fn encode_edit(&self, edit: &Edit) -> Result<(Place<'_>, Vec<u8>, Write), Rejection> {
-        let place = Place::find(&self.view.catalogue, &edit.plugin, &edit.table)?;
+    fn encode_edit(&self, edit: &Edit) -> Result<(NamedTable<'_>, Vec<u8>, Write), Rejection> {
+        let place = NamedTable::find(&self.view.catalogue, &edit.plugin, &edit.table)?;
         let (schema, table) = (place.installed.plugin.schema(), place.layout.table());
         let (key, row, keep) = self
             .encode_row(place, edit)
@@ -141,7 +141,7 @@ impl TablesReader<'_> {
     /// The primary key, a row with the given fields, and what stays.
     fn encode_row(
         &self,
-        place: Place<'_>,
+        place: NamedTable<'_>,
         edit: &Edit,
     ) -> Result<(Vec<u8>, Vec<u8>, Keep), Invalid> {
         let (schema, table, dates) = (

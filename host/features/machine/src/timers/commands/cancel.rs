@@ -19,7 +19,7 @@ impl Machine {
         moment: &Moment<'_>,
         jobs: &JobCancellation,
     ) -> Result<Outcome, Fault> {
-        let number = match self.state.catalogue.timer_numbers(&jobs.plugin) {
+        let number = match self.kernel.state.catalogue.timer_numbers(&jobs.plugin) {
             Ok(databases) => databases[0].1,
             Err(rejection) => return Ok(Err(rejection)),
         };
@@ -28,16 +28,16 @@ impl Machine {
             let message = format!("{problem}; see `hostctl timer list --pending {plugin}`");
             Ok(Err(Rejection::new(code, message)))
         };
-        let owner = self.state.catalogue.by_timers(number);
+        let owner = self.kernel.state.catalogue.by_timers(number);
         let Some((installed, database)) = owner.filter(|_| jobs.ids.len() <= TIMERS_MAX) else {
             let problem = format!("name at most {TIMERS_MAX} jobs of an installed plugin");
             return refuse(RejectionCode::InvalidArgument, &problem);
         };
         let installed = Arc::clone(installed);
-        if self.state.writes_wait(installed.id) {
+        if self.kernel.state.writes_wait(installed.id) {
             return Ok(Err(installed.migrating()));
         }
-        let (layers, mut writes, mut count) = (&self.state.layers, Writes::new(), 0);
+        let (layers, mut writes, mut count) = (&self.kernel.state.layers, Writes::new(), 0);
         for id in &jobs.ids {
             let Some((row, token)) = job_row(id) else {
                 let shown = show_id(&id[..id.len().min(100)]);

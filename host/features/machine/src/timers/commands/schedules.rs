@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use hostd_protocol::timers::run_id;
-use hostd_protocol::{Access, Outcome, Rejection, RejectionCode};
+use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::{Missed, Zone};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
-use crate::machine::call::Origin;
+use crate::kernel::Run;
 use crate::machine::{Called, Machine};
-use crate::plugins::catalogue::Installed;
 use crate::sandbox::Event;
 use crate::time::Moment;
 use crate::time::timers::Timer;
@@ -21,41 +20,46 @@ impl Machine {
     pub(crate) fn run_schedule(
         &mut self,
         moment: &Moment<'_>,
-        (origin, installed): (Origin<'_>, &Installed),
-        (timer, command, mut due): (&mut Timer, &str, i64),
+        run: Run<'_>,
+        timer: &mut Timer,
+        command: &str,
+        mut due: i64,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let (layers, schema) = (&self.state.layers, installed.plugin.schema());
+        let installed = run.installed;
+        let (layers, schema) = (&self.kernel.state.layers, installed.plugin.schema());
         let Some(scheduled) = Scheduled::find(layers, schema, timer.plugin, command)? else {
             let message =
                 "the plugin does not have this schedule any more; roll it back, or drop the run";
             let code = RejectionCode::Rejected("no_handler".into());
-            let outcome = Err(Rejection::new(code, message));
-            let whose = (&installed.name, origin.cause, "");
-            self.log_run(moment, whose, Vec::new(), outcome.as_ref().err());
+            let rejection = Rejection::new(code, message);
+            self.kernel.log_failure(moment, run.label(), &rejection);
+            let outcome = Err(rejection);
             let name = command.to_owned();
             let called = Called::Schedule { name, due };
-            self.record_call(moment, "", Some(installed), called, (&outcome, 0));
+            self.record_call(moment, "", Some(installed), called, &outcome, 0);
             return Ok(outcome);
         };
         // A failed run that is retried does not move the schedule.
         let progress = scheduled.progress(layers)?.filter(|it| it.next == due);
         if progress.is_some() && scheduled.declared.missed == Missed::Latest {
-            let reached = self.state.system.dates.reached_by(moment.now) / SECOND_NS;
+            let reached = self.kernel.state.system.dates.reached_by(moment.now) / SECOND_NS;
             due = scheduled.rule.latest(&scheduled.zone, due, reached as i64);
         }
-        let outcome = self.call_scheduled(moment, origin, installed, (command, due), events)?;
+        let outcome = self.call_scheduled(moment, run, command, due, events)?;
         let waits = matches!(&outcome, Err(it) if it.code == RejectionCode::Migrating);
         if let Some(progress) = progress.filter(|_| !waits) {
-            if due != progress.next && !self.is_replay {
+            if due != progress.next && !self.kernel.observer.is_replay {
                 let (plugin, from) = (&*installed.name, Zone::UTC.show(progress.next));
                 tracing::warn!(plugin, command, from, "a schedule has skipped missed runs");
             }
             timer.id = run_id(command, due);
-            self.schedules(moment)
+            self.kernel
+                .schedules(moment)
                 .advance_schedule(&scheduled, progress.last, due)?;
         }
         timer.due = self
+            .kernel
             .state
             .system
             .dates
@@ -66,38 +70,24 @@ impl Machine {
     fn call_scheduled(
         &mut self,
         moment: &Moment<'_>,
-        origin: Origin<'_>,
-        installed: &Installed,
-        (command, due): (&str, i64),
+        run: Run<'_>,
+        command: &str,
+        due: i64,
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let catalogue = Arc::clone(&self.state.catalogue);
-        let target = match catalogue.resolve(Some(&installed.name), command) {
+        let catalogue = Arc::clone(&self.kernel.state.catalogue);
+        let target = match catalogue.resolve(Some(&run.installed.name), command) {
             Ok(target) => target,
             Err(rejection) => return Ok(Err(rejection)),
         };
         let arguments =
             vec![ByteBuf::from(Zone::UTC.show(due)); target.description().arguments.len()];
-        let fuel_before = self.state.system.running.fuel;
-        let outcome = self.run(
-            moment,
-            origin,
-            installed,
-            Access::Write,
-            events,
-            |instance, task| instance.call(task, command, &arguments, &target.key_patterns),
-        )?;
-        if self.recorder.is_some() {
-            let name = command.to_owned();
-            let came_to = (&outcome, self.state.system.running.fuel - fuel_before);
-            self.record_call(
-                moment,
-                "",
-                Some(installed),
-                Called::Schedule { name, due },
-                came_to,
-            );
-        }
-        Ok(outcome)
+        let called = || Called::Schedule {
+            name: command.to_owned(),
+            due,
+        };
+        self.run_handler(moment, run, events, called, |instance, task| {
+            instance.call(task, command, &arguments, &target.key_patterns)
+        })
     }
 }

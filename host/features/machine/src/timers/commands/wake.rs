@@ -5,15 +5,13 @@ use hostd_protocol::cluster_version::{
 };
 use hostd_protocol::timers::job_of;
 use hostd_protocol::timers::parse_run;
-use hostd_protocol::{Access, Outcome, Rejection, RejectionCode, Reply, TimeNs};
+use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::Writes;
 
 use crate::Fault;
-use crate::machine::call::Origin;
-use crate::machine::logs::Cause;
-use crate::machine::turns::Work;
+use crate::kernel::{Run, Work};
 use crate::machine::{Called, Machine};
-use crate::plugins::catalogue::Installed;
+use crate::observer::Cause;
 use crate::sandbox::{Event, Finished};
 use crate::state::backoffs::Kind;
 use crate::time::Moment;
@@ -37,22 +35,23 @@ impl Machine {
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
         let mut fired = 0;
-        while u64::from(fired) < self.state.limits.timers_per_wake
-            && self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max
-            && self.has_turn(Work::Timers)
+        while u64::from(fired) < self.kernel.state.limits.timers_per_wake
+            && self.kernel.state.layers.overlay_bytes()
+                <= self.kernel.state.limits.overlay_bytes_max
+            && self.kernel.has_turn(Work::Timers)
         {
-            let first = self.state.timer_to_fire()?;
+            let first = self.kernel.state.timer_to_fire()?;
             let Some(mut timer) = first.filter(|timer| timer.due <= moment.now) else {
                 break;
             };
             fired += 1;
-            self.cursor.set_timer(fired);
-            let owner = self.state.catalogue.by_timers(timer.plugin);
+            self.kernel.set_timer(fired);
+            let owner = self.kernel.state.catalogue.by_timers(timer.plugin);
             let owner = owner.map(|(installed, database)| (installed.clone(), database));
             let waits = owner
                 .as_ref()
-                .is_some_and(|(installed, _)| self.state.writes_wait(installed.id));
-            let mut runs = timers::runs(&self.state.layers, timer.plugin, &timer.id)?;
+                .is_some_and(|(installed, _)| self.kernel.state.writes_wait(installed.id));
+            let mut runs = timers::runs(&self.kernel.state.layers, timer.plugin, &timer.id)?;
             self.remove_timer(moment, &timer, runs, waits)?;
             if owner.is_none() {
                 self.keep_for_removed(moment, &timer, runs)?;
@@ -60,42 +59,49 @@ impl Machine {
             let Some((installed, database)) = owner.filter(|_| !waits) else {
                 continue;
             };
-            self.cursor.timer_owner = Some(installed.name.clone());
+            self.kernel.cursor.timer_owner = Some(installed.name.clone());
             let now = if fired == 1 {
                 moment.now
             } else {
-                self.state.advance(moment.now)
+                self.kernel.state.advance(moment.now)
             };
             let firing = Moment { now, ..*moment };
-            let fuel_before = self.state.system.running.fuel;
+            let fuel_before = self.kernel.fuel();
             let run = self.run_of(&timer);
             let outcome = if let Some((command, due)) = run {
                 let command = command.to_owned();
                 let counters = installed
                     .usage_metrics
                     .handler("schedule", command.as_bytes());
-                let origin = Origin::of_host(Cause::Schedule(&command), counters, fired, database);
-                let run = (&mut timer, &*command, due);
-                self.run_schedule(&firing, (origin, &installed), run, events)?
+                let run = Run::of_host(&installed, database, Cause::Schedule(&command), counters);
+                self.run_schedule(
+                    &firing,
+                    Run { step: fired, ..run },
+                    &mut timer,
+                    &command,
+                    due,
+                    events,
+                )?
             } else {
                 let counters = match job_of(&timer.id) {
                     Some((name, _)) => installed.usage_metrics.handler("job", name),
                     // The ids of other timers are data, so they share one row.
                     None => installed.usage_metrics.handler("timer", b"*"),
                 };
-                let origin = Origin::of_host(Cause::Timer(&timer.id), counters, fired, database);
-                self.fire(&firing, origin, &installed, &timer.id, events)?
+                let run = Run::of_host(&installed, database, Cause::Timer(&timer.id), counters);
+                self.fire(&firing, Run { step: fired, ..run }, &timer.id, events)?
             };
-            let fuel = self.state.system.running.fuel - fuel_before;
+            let fuel = self.kernel.fuel() - fuel_before;
             let kind = Kind::of_timer(installed.plugin.schema(), &timer.id);
-            self.count_run(&firing, (Work::Timers, installed.id, kind), &outcome, fuel);
+            self.kernel
+                .count_run(&firing, Work::Timers, installed.id, kind, &outcome, fuel);
             match outcome {
                 Ok(_) => self.count_job_step(moment, &timer, runs)?,
                 Err(rejection) if rejection.code == RejectionCode::Migrating => {
                     self.remove_timer(moment, &timer, runs, true)?;
                 }
                 Err(rejection) => {
-                    if !self.is_replay {
+                    if !self.kernel.observer.is_replay {
                         // As a string, whose line breaks are escaped: the plugin chose the message.
                         let (plugin, rejection) = (&*installed.name, rejection.to_string());
                         tracing::warn!(plugin, rejection, "a timer's handler was rejected");
@@ -106,7 +112,7 @@ impl Machine {
                 }
             }
         }
-        self.cursor.set_timer(0);
+        self.kernel.set_timer(0);
         Ok(Ok(Reply::Integer(i64::from(fired))))
     }
 
@@ -120,8 +126,12 @@ impl Machine {
         if job_of(&timer.id).is_none() || self.cluster_version() < VERSION_TURNS {
             return Ok(());
         }
-        let writes = timers::with_steps(&self.state.layers, timer, before.steps.saturating_add(1))?;
-        self.state.write(writes, moment.revision)
+        let writes = timers::with_steps(
+            &self.kernel.state.layers,
+            timer,
+            before.steps.saturating_add(1),
+        )?;
+        self.write(writes, moment.revision)
     }
 
     /// The command and the due time, if a timer is a schedule's.
@@ -137,14 +147,14 @@ impl Machine {
         runs: Runs,
         waits: bool,
     ) -> Result<(), Fault> {
-        let layers = &self.state.layers;
+        let layers = &self.kernel.state.layers;
         let mut removal = Writes::new();
         timers::cancel(layers, &mut removal, timer.plugin, &timer.id)?;
         if waits {
             let later = moment.now + TIMER_WAIT_NS;
             timers::insert(&mut removal, timer.plugin, &timer.id, later, runs);
         }
-        self.state.write(removal, moment.revision)
+        self.write(removal, moment.revision)
     }
 
     /// Keeps a timer of a plugin that was removed without its data. It runs when the plugin is installed again, as all
@@ -155,7 +165,7 @@ impl Machine {
         timer: &Timer,
         runs: Runs,
     ) -> Result<(), Fault> {
-        let catalogue = &self.state.catalogue;
+        let catalogue = &self.kernel.state.catalogue;
         let Some(record) = catalogue.timer_owner(timer.plugin, self.cluster_version()) else {
             return Ok(());
         };
@@ -193,45 +203,32 @@ impl Machine {
             let failure = Failure::new((timer.due, moment.now), attempts, version, rejection);
             timers::insert_failed(&mut writes, timer, &failure, runs.steps);
         }
-        self.state.write(writes, moment.revision)
+        self.write(writes, moment.revision)
     }
 
     /// Runs the handler of a timer.
     fn fire(
         &mut self,
         moment: &Moment<'_>,
-        origin: Origin<'_>,
-        installed: &Installed,
+        run: Run<'_>,
         id: &[u8],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
-        let called = self.recorder.is_some().then(|| Called::Timer(id.to_vec()));
-        let fuel_before = self.state.system.running.fuel;
-        let schema = installed.plugin.schema();
+        let schema = run.installed.plugin.schema();
         let lacks_handler = self.cluster_version() >= VERSION_UNHANDLED_TIMERS
             && schema.declared
             && schema.timer.is_none();
-        let outcome = self.run(
-            moment,
-            origin,
-            installed,
-            Access::Write,
-            events,
-            |instance, task| {
-                let mut finished = instance.wake(task, id.to_vec());
-                // Only the plugin knows whether the timer is a job's. A step always writes.
-                if lacks_handler && did_nothing(&finished) {
-                    let message = "the plugin has no handler for this timer; upgrade to a version that has one";
-                    finished.outcome = Ok(Err(no_handler(message)));
-                }
-                finished
-            },
-        )?;
-        if let Some(called) = called {
-            let came_to = (&outcome, self.state.system.running.fuel - fuel_before);
-            self.record_call(moment, "", Some(installed), called, came_to);
-        }
-        Ok(outcome)
+        let called = || Called::Timer(id.to_vec());
+        self.run_handler(moment, run, events, called, |instance, task| {
+            let mut finished = instance.wake(task, id.to_vec());
+            // Only the plugin knows whether the timer is a job's. A step always writes.
+            if lacks_handler && did_nothing(&finished) {
+                let message =
+                    "the plugin has no handler for this timer; upgrade to a version that has one";
+                finished.outcome = Ok(Err(no_handler(message)));
+            }
+            finished
+        })
     }
 }
 

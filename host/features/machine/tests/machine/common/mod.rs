@@ -1,6 +1,7 @@
 //! A machine with a disk in memory, to which tests give entries.
 #![allow(dead_code, missing_docs, unreachable_pub)]
 
+#[path = "../../../src/sandbox/meter/tests/compilers.rs"]
 pub mod compilers;
 
 use std::collections::BTreeMap;
@@ -8,7 +9,9 @@ use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use hostd_machine::{Applied, Budget, Engine, Fault, FlushJob, Input, Machine, Plugin, Position};
+use hostd_machine::{
+    Applied, Budget, Engine, FEATURES, Fault, FlushJob, Input, Machine, Plugin, Position,
+};
 use hostd_protocol::entry::CheckpointDigest;
 use hostd_protocol::{Batch, Command, Entry, Limits, Once, Outcome, RejectionCode, Reply};
 use redb::{BackendError, StorageBackend};
@@ -16,7 +19,7 @@ use redb::{BackendError, StorageBackend};
 /// Components are built and the engine is made once for all tests of a process.
 pub fn engine() -> Arc<Engine> {
     static ENGINE: OnceLock<Arc<Engine>> = OnceLock::new();
-    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new().expect("an engine"))))
+    Arc::clone(ENGINE.get_or_init(|| Arc::new(Engine::new(FEATURES).expect("an engine"))))
 }
 
 /// The component of a crate, given relative to the workspace.

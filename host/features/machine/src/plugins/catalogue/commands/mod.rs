@@ -20,13 +20,12 @@ use super::{Catalogue, Installed, KeptVersion, Record};
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
 use crate::data::settings;
-use crate::logins::Logins;
 use crate::plugins::history::{History, Review, Way};
 use crate::plugins::migrations::{Migrations, Phase, Plan};
 use crate::plugins::uploads;
 use crate::plugins::writers::Takeover;
 use crate::sandbox::{CompileError, Engine, LogInstances, Plugin};
-use crate::sites;
+use crate::state::VersionChange;
 use crate::state::backoffs::Backoffs;
 use crate::state::context::Context;
 use crate::time::timers::failed::commands::FailedTimers;
@@ -57,13 +56,13 @@ impl Catalogue {
         self.put_record(cx, record, Arc::clone(&installed.plugin));
     }
 
-    /// Gives a plugin an empty key space for its logins, if it has any.
-    pub(crate) fn end_all_logins(self: &mut Arc<Self>, cx: &mut Context<'_>, plugin: u32) {
+    /// Gives a plugin an empty host space, if it has one.
+    pub(crate) fn clear_host_space(self: &mut Arc<Self>, cx: &mut Context<'_>, plugin: u32) {
         if let Some(installed) = self.by_id(plugin).cloned()
-            && let Some(Logins(old)) = installed.record.logins
+            && let Some(old) = installed.record.host_space
         {
             let mut record = installed.record.clone();
-            record.logins = Some(Logins(cx.next_number()));
+            record.host_space = Some(cx.next_number());
             cx.drop_spaces([old]);
             self.put_record(cx, record, Arc::clone(&installed.plugin));
         }
@@ -129,7 +128,7 @@ impl<'a> Plugins<'a> {
             Ok(plugin) => plugin.refusal_as_too_new(self.cx.cluster_version),
             Err(CompileError::Fault(fault)) => return Err(fault),
             Err(CompileError::Plugin(error)) => {
-                if !self.cx.is_replay {
+                if !self.cx.observer.is_replay {
                     // As a string, whose line breaks are escaped: it may quote the component.
                     tracing::warn!(error = error.to_string(), "a plugin was refused");
                 }
@@ -169,7 +168,7 @@ impl<'a> Plugins<'a> {
         {
             return refuse(RejectionCode::InvalidArgument, problem.clone());
         }
-        if let Some(problem) = &plugin.login_problem {
+        if let Some(problem) = &plugin.keeper_problem {
             return refuse(RejectionCode::InvalidArgument, problem.clone());
         }
         if let Some(problem) = self.schedules().lacks_zones(&plugin)? {
@@ -181,7 +180,7 @@ impl<'a> Plugins<'a> {
             }
             let record = Record::new(self.cx.next_number(), description.state_version);
             return self
-                .take_over((record, plugin, principal), "installed")
+                .take_over(record, plugin, principal, "installed")
                 .map(Ok);
         };
         let digest = plugin.digest();
@@ -303,7 +302,7 @@ impl<'a> Plugins<'a> {
                     Some(_) if is_rollback => "rolled back",
                     Some(_) => "upgraded",
                 };
-                return self.take_over((record, plugin, principal), what).map(Ok);
+                return self.take_over(record, plugin, principal, what).map(Ok);
             }
         };
         if record.active.is_none() {
@@ -341,7 +340,9 @@ impl<'a> Plugins<'a> {
     /// Lets a version take over that needs no migration. `result` is for the reply.
     fn take_over(
         &mut self,
-        (record, plugin, principal): (Record, Arc<Plugin>, String),
+        record: Record,
+        plugin: Arc<Plugin>,
+        principal: String,
         result: &'static str,
     ) -> Result<Activation, Fault> {
         if record.usage(self.cx.usage()).keys == 0
@@ -384,11 +385,12 @@ impl<'a> Plugins<'a> {
         record.active = Some(digest);
         record.failed = None;
         self.add_databases(&mut record, &plugin);
-        self.keep_logins(&mut record, plugin.imports.has("logins"));
+        self.keep_host_space(&mut record, plugin.has_host_space);
         FailedTimers::new(self.cx.reborrow(), self.backoffs, self.catalogue)
             .retry_failed_timers(&record)?;
         self.schedules().follow_version(&record, Some(&plugin))?;
-        sites::follow_version(self.cx.layers, &self.cx.moment, &description.name, digest)?;
+        self.cx
+            .note_version_change(&description.name, VersionChange::Activated(digest));
         record.kept.retain(|kept| kept.digest != digest);
         record.kept.push(KeptVersion {
             digest,
@@ -414,12 +416,12 @@ impl<'a> Plugins<'a> {
         self.engine.check_plugins(running)
     }
 
-    /// Gives a plugin a key space for logins, or ends all of its logins. A version that cannot log users out must not keep them.
-    fn keep_logins(&mut self, record: &mut Record, has_logins: bool) {
-        if !has_logins {
-            self.cx.drop_spaces(record.logins.take().map(|it| it.0));
-        } else if record.logins.is_none() {
-            record.logins = Some(Logins(self.cx.next_number()));
+    /// Gives a plugin a host space, or deletes it. A version without its import could not remove its rows.
+    fn keep_host_space(&mut self, record: &mut Record, is_needed: bool) {
+        if !is_needed {
+            self.cx.drop_spaces(record.host_space.take());
+        } else if record.host_space.is_none() {
+            record.host_space = Some(self.cx.next_number());
         }
     }
 
@@ -486,7 +488,7 @@ impl<'a> Plugins<'a> {
         self.instances.remove(&record.space);
         record.active = None;
         record.failed = None;
-        self.keep_logins(&mut record, false);
+        self.keep_host_space(&mut record, false);
         let mut writes = Writes::new();
         self.remove_schema(&record, purge, &mut writes)?;
         let (key, row) = record.row(name);
@@ -495,7 +497,7 @@ impl<'a> Plugins<'a> {
                 writes.insert(Table::Component.key(&[&kept.digest]), None);
             }
             settings::forget(self.cx.layers, name, &mut writes)?;
-            sites::forget(self.cx.layers, &self.cx.moment, name)?;
+            self.cx.note_version_change(name, VersionChange::Purged);
             self.cx.drop_spaces(record.spaces());
             writes.insert(key, None);
         } else {
@@ -523,7 +525,7 @@ impl<'a> Plugins<'a> {
         let mut record = record;
         record.kept.retain(|kept| kept.digest != *digest);
         uploads::end(self.cx.layers, self.cx.moment.revision, digest, true)?;
-        sites::forget_version(self.cx.layers, &self.cx.moment, name)?;
+        self.cx.note_version_change(name, VersionChange::Forgotten);
         self.change_record(name, record);
         Ok(Ok(Reply::Ok))
     }
@@ -618,7 +620,7 @@ fn instead_of(record: &Record, version: &Plugin, cluster_version: u32) -> String
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "it is how a change ends")]
-pub(in crate::plugins) fn refuse<T>(
+pub(crate) fn refuse<T>(
     code: RejectionCode,
     message: String,
 ) -> Result<Result<T, Rejection>, Fault> {

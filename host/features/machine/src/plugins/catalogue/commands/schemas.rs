@@ -41,6 +41,7 @@ impl Plugins<'_> {
             return Ok(None);
         }
         let report = writers::check(
+            self.engine,
             self.cx.layers,
             self.catalogue,
             takeover,

@@ -22,20 +22,18 @@ use hostd_store::{Layers, Span, Writes, prefix_end, space_prefix};
 
 use super::{Gate, Migration, Migrations, Moving, Others, Phase, Plan, Stepping, patch, row_key};
 use crate::Fault;
-use crate::bulk::KeptRows;
-use crate::bulk::commands::Bulk;
+use crate::data::kept::KeptRows;
 use crate::data::keyspace::placement::{StoredRange, stored_range};
 use crate::data::tables::indexes;
-use crate::machine::call::{Code, Origin, Runner};
-use crate::machine::commit::Ran;
-use crate::machine::logs::Cause;
+use crate::kernel::{NewVersion, Ran, Run, Runner};
+use crate::observer::{Cause, Label};
 use crate::plugins::catalogue::commands::{Plugins, refuse};
 use crate::plugins::catalogue::{Catalogue, Installed};
 use crate::plugins::migrations::halt::{Halt, Restart};
 use crate::plugins::writers::Takeover;
 use crate::sandbox::{Finished, Instance, Task};
 use crate::state::backoffs::Backoffs;
-use crate::state::context::Context;
+use crate::state::context::{Context, Parts};
 use convert::{Converter, Pair};
 
 /// Rows and bytes of one step. Steps are small, so that other commands are not delayed. Fixed by the cluster version.
@@ -45,8 +43,8 @@ const STEP_BYTES: usize = 1 << 20;
 /// How often writes can make a migration begin again before it fails. Fixed by the cluster version.
 const RESTARTS_MAX: u8 = 3;
 
-/// Changes the migrations. It runs the new version's code. It has the catalogue, the backoffs and the kept rows only to lend
-/// them to [`Plugins`] and [`Bulk`] when a migration ends.
+/// Changes the migrations. It runs the new version's code. It changes the catalogue, the backoffs and the kept rows only
+/// when a migration ends.
 pub(crate) struct Migrator<'a> {
     cx: Context<'a>,
     migrations: &'a mut Arc<Migrations>,
@@ -57,21 +55,14 @@ pub(crate) struct Migrator<'a> {
 }
 
 impl<'a> Migrator<'a> {
-    pub(crate) fn new(
-        cx: Context<'a>,
-        migrations: &'a mut Arc<Migrations>,
-        runner: Runner<'a>,
-        catalogue: &'a mut Arc<Catalogue>,
-        backoffs: &'a mut Backoffs,
-        kept: &'a mut Arc<KeptRows>,
-    ) -> Self {
+    pub(crate) fn new(cx: Context<'a>, runner: Runner<'a>, parts: Parts<'a>) -> Self {
         Self {
             cx,
-            migrations,
             runner,
-            catalogue,
-            backoffs,
-            kept,
+            migrations: parts.migrations,
+            catalogue: parts.catalogue,
+            backoffs: parts.backoffs,
+            kept: parts.kept,
         }
     }
 
@@ -334,20 +325,24 @@ impl<'a> Migrator<'a> {
     ) -> Result<Result<Ran, Rejection>, Fault> {
         let counters = installed.usage_metrics.handler("migration", b"*");
         let database = moving.row.others.database as u32;
-        let code = Code {
-            databases: moving.row.databases(&installed.databases).into(),
-            origin: Origin::of_host(Cause::Migration, counters, 0, database),
-            plugin: moving.code(installed),
-            migrating: true,
-            callees: None,
+        let run = Run {
+            access,
+            ..Run::of_host(installed, database, Cause::Migration, counters)
         };
-        let sample = counters.begin_sample(self.runner.engine.stopwatch);
-        let ran =
-            self.runner
-                .run_guest(&mut self.cx, self.catalogue, installed, code, access, call)?;
-        counters.end_sample(sample);
-        counters.add_call(!ran.as_ref().is_ok_and(|ran| ran.outcome.is_ok()));
-        Ok(ran)
+        let new_version = NewVersion {
+            plugin: moving.code(installed),
+            databases: moving.row.databases(&installed.databases).into(),
+        };
+        let mut ran = (self.runner).run(&mut self.cx, &run, Some(new_version), call)?;
+        if ran.has_started {
+            ran.report(&self.cx, self.catalogue, &run);
+        }
+        counters.end_sample(ran.sample.take());
+        counters.add_call(ran.outcome.is_err());
+        Ok(match ran.outcome {
+            Err(rejection) if !ran.has_started => Err(rejection),
+            _ => Ok(ran),
+        })
     }
 
     /// Writes the new version's rows to the new key space, within the plugin's quota.
@@ -365,7 +360,7 @@ impl<'a> Migrator<'a> {
         {
             return Err(format!("no_space: {reason}").into());
         }
-        self.cx.merge(writes, counted)?;
+        self.cx.merge(writes, counted);
         Ok(())
     }
 
@@ -418,13 +413,7 @@ impl<'a> Migrator<'a> {
         self.take_migration(installed.id)?;
         let mut record = installed.record.clone();
         if let Some(partial) = &moving.row.partial {
-            Bulk::new(
-                self.cx.reborrow(),
-                self.kept,
-                self.catalogue,
-                self.migrations,
-            )
-            .migrate_kept(installed, &moving)?;
+            (self.kept).migrate(&mut self.cx, self.catalogue, installed, &moving)?;
             for (space, prefixes) in partial.left_behind(installed) {
                 self.cx.drop_table_rows(space, &prefixes)?;
             }
@@ -461,7 +450,7 @@ impl<'a> Migrator<'a> {
             return Ok(());
         };
         let version = moving.plugin.description().version.clone();
-        if !self.cx.is_replay {
+        if !self.cx.observer.is_replay {
             tracing::warn!(
                 plugin = &*installed.name,
                 version,
@@ -474,9 +463,13 @@ impl<'a> Migrator<'a> {
             code,
             format!("version {version} does not take over: {reason}"),
         );
-        let whose = (&installed.name, Cause::Migration, "");
-        self.runner
-            .log_run(&self.cx, self.catalogue, whose, Vec::new(), Some(&failure));
+        let label = Label {
+            plugin: &installed.name,
+            cause: Cause::Migration,
+            caller: "",
+        };
+        self.cx
+            .log(self.catalogue, label, Vec::new(), Some(&failure));
         self.discard_migrated(&installed, &moving)?;
         let failed = FailedMigration {
             to: hex(&moving.row.to),

@@ -10,14 +10,10 @@ use wasmparser::types::EntityType;
 use wasmparser::{Export, ImportSectionReader, Parser, ValType};
 use wasmtime::Trap;
 
-use super::{AMPLE, Runnable, component, least_fuel, metered, module, run};
+use super::{AMPLE, Runnable, compilers, component, least_fuel, metered, module, run};
 use crate::Engine;
 use crate::sandbox::meter::Error;
 use crate::sandbox::meter::counters::FRAMES_MAX;
-
-#[path = "../../../../tests/machine/common/compilers.rs"]
-#[expect(unreachable_pub, reason = "the integration tests share it")]
-mod compilers;
 
 /// The argument with which `run` returns a checksum of the memory, the globals and the table.
 const STATE: u32 = u32::MAX;

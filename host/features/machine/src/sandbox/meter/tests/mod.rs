@@ -1,5 +1,7 @@
 //! Runs core modules without the world of a plugin, as a node runs its code.
 
+#[expect(unreachable_pub, reason = "the machine's tests share it")]
+mod compilers;
 mod generated;
 mod rules;
 
@@ -12,10 +14,13 @@ use wasmtime::{Store, Trap};
 
 use super::Stack;
 use crate::Engine;
+use crate::sandbox::Extensions;
 use crate::sandbox::code::Runnable;
 use crate::sandbox::compiler::Attempt;
 use crate::sandbox::host::{Fuel as _, HostState};
 use crate::sandbox::instance::{instantiate, new_store};
+
+const FEATURES: &Extensions = &Extensions::NONE;
 
 /// Fuel that no instantiation and no call that ends needs.
 const AMPLE: u64 = 20_000;

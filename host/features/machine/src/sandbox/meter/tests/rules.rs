@@ -76,7 +76,10 @@ fn code(engine: &Engine, items: &str, body: &str) -> Runnable {
 
 #[test]
 fn each_instruction_has_its_price_and_its_check() {
-    let (engine, mut wrong) = (Engine::new().unwrap(), Vec::new());
+    let (engine, mut wrong) = (
+        Engine::new(&crate::sandbox::Extensions::NONE).unwrap(),
+        Vec::new(),
+    );
     for &(body, fuel, checked) in CALLS {
         let code = code(&engine, ITEMS, body);
         let call = |fuel| run(&code, AMPLE, &[(3, fuel)]);
@@ -88,7 +91,10 @@ fn each_instruction_has_its_price_and_its_check() {
 
 #[test]
 fn each_part_of_an_instantiation_has_its_price() {
-    let (engine, mut wrong) = (Engine::new().unwrap(), Vec::new());
+    let (engine, mut wrong) = (
+        Engine::new(&crate::sandbox::Extensions::NONE).unwrap(),
+        Vec::new(),
+    );
     for &(items, fuel) in INSTANTIATIONS {
         for (start, fuel) in ["", "(func $start) (start $start)"].into_iter().zip(fuel) {
             let code = code(&engine, &format!("{items} {start}"), "");
@@ -109,7 +115,10 @@ fn a_function_takes_a_frame_for_each_256_values() {
             values(100)
         )
     };
-    let (engine, mut wrong) = (Engine::new().unwrap(), Vec::new());
+    let (engine, mut wrong) = (
+        Engine::new(&crate::sandbox::Extensions::NONE).unwrap(),
+        Vec::new(),
+    );
     // Each function has 16 values, and 2 for its parameter. A constant, `drop`, `unreachable` and `call $empty` count 1 each.
     let rows = [
         (values(1000), 0),

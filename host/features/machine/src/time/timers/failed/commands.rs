@@ -9,7 +9,7 @@ use hostd_store::{Layers, Writes, writes_bytes};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
-use crate::machine::commit::overlay_is_full;
+use crate::kernel::overlay_is_full;
 use crate::plugins::catalogue::{Catalogue, Record};
 use crate::state::backoffs::Backoffs;
 use crate::state::context::Context;

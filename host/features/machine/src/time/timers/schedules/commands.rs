@@ -98,7 +98,7 @@ impl<'a> Schedules<'a> {
         for due in overdue.by_ref().take(OVERDUE_RUNS_MAX) {
             ended.set_timer(self.cx.layers, &mut writes, clock, due)?;
         }
-        if let Some(due) = overdue.next().filter(|_| !self.cx.is_replay) {
+        if let Some(due) = overdue.next().filter(|_| !self.cx.observer.is_replay) {
             let (command, from) = (ended.command, Zone::UTC.show(due));
             tracing::warn!(command, from, "a schedule has skipped missed runs");
         }

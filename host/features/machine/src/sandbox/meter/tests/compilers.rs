@@ -2,25 +2,26 @@
 
 use wasmtime::OptLevel;
 
-use super::Engine;
+use super::{Engine, FEATURES};
 
 /// As a node compiles.
 pub fn optimised() -> Engine {
-    Engine::with_compiler(|_| {}).unwrap()
+    Engine::with_compiler(FEATURES, |_| {}).unwrap()
 }
 
 /// Each with its name. The last needs wasmtime's feature `pulley`, which only the check `compilers` turns on.
 pub fn others() -> Vec<(&'static str, Engine)> {
-    let unoptimised = Engine::with_compiler(|config| {
+    let unoptimised = Engine::with_compiler(FEATURES, |config| {
         config.cranelift_opt_level(OptLevel::None);
     });
-    let with_target = |target| Engine::with_compiler(|config| _ = config.target(target).unwrap());
+    let with_target =
+        |target| Engine::with_compiler(FEATURES, |config| _ = config.target(target).unwrap());
     // Resets need wasmtime's signal handler, which only the engines before Pulley install.
     vec![
         ("unoptimised", unoptimised.unwrap()),
         (
             "without the processor's extensions",
-            with_target(env!("HOSTD_TARGET")).unwrap(),
+            with_target(Engine::TARGET).unwrap(),
         ),
         (
             "Pulley",

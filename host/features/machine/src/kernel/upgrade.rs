@@ -1,4 +1,9 @@
-//! Takes an admin's commands about plugins to `Plugins`, which decides, and to `Migrator` if a version needs a migration.
+//! Installs, upgrades, rolls back and removes plugins. Each of these is a command of the log, so all nodes switch between the
+//! same two calls.
+//!
+//! An upgrade uploads the component in pieces, and then activates it by its digest. `Plugins::activate` decides whether the new
+//! version can read the state. If it can, `Plugins::run_version` puts it into the catalogue. If it needs a migration, the old
+//! version keeps serving while `Migrator` converts some rows at each [`Kernel::work`], and the last step calls `run_version`.
 
 use std::sync::Arc;
 
@@ -8,14 +13,15 @@ use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{Activated, Limits, Outcome, PluginChange, RejectionCode, Reply};
 use hostd_store::Table;
 
-use super::catalogue::commands::{Activation, refuse};
-use super::uploads;
+use super::Kernel;
 use crate::Fault;
-use crate::machine::Machine;
+use crate::plugins::catalogue::commands::{Activation, refuse};
+use crate::plugins::uploads;
 use crate::sandbox::{Engine, Plugin};
 use crate::time::Moment;
 
-impl Machine {
+impl Kernel {
+    /// Uploads, activates, removes or limits a plugin.
     pub(crate) fn change_plugins(
         &mut self,
         moment: &Moment<'_>,
@@ -61,6 +67,7 @@ impl Machine {
         }
     }
 
+    /// Activates a version with options for its migration, rolls one back, or cancels a migration.
     pub(crate) fn change_migration(
         &mut self,
         moment: &Moment<'_>,
@@ -92,24 +99,6 @@ impl Machine {
             }
             MigrationChange::Cancel { plugin } => self.migrator(moment).cancel(&principal, &plugin),
         }
-    }
-
-    /// For tests of a plugin: runs one of its steps on rows in typed JSON, each with its table, and returns all rows after
-    /// it. No row of the state changes.
-    ///
-    /// # Errors
-    /// The inner one says why the step fails.
-    pub fn try_step(
-        &mut self,
-        (plugin, step): (&str, &str),
-        rows: &[(String, serde_json::Value)],
-    ) -> Result<Result<Vec<(String, serde_json::Value)>, String>, Fault> {
-        let moment = Moment {
-            revision: hostd_protocol::Revision::default(),
-            now: self.time(),
-            seed: &[0; 16],
-        };
-        self.migrator(&moment).try_step(plugin, step, rows)
     }
 
     /// Installs a component that comes in one piece: the file that a node was started with.
@@ -183,6 +172,7 @@ impl Machine {
         Ok(outcome)
     }
 
+    /// Lets a compiled version take over: at once, or when the migration that begins here has ended.
     pub(crate) fn activate_plugin(
         &mut self,
         moment: &Moment<'_>,

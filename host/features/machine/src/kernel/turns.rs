@@ -1,11 +1,11 @@
-//! Does and bounds the background work of one log entry, and counts the failures from which the machine backs off.
+//! Does and bounds the background work of one log entry, and counts the failures from which the kernel backs off.
 
 use std::collections::BTreeMap;
 
+use hostd_protocol::Outcome;
 use hostd_protocol::cluster_version::VERSION_TURNS;
-use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 
-use super::Machine;
+use super::Kernel;
 use crate::Fault;
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::Moment;
@@ -26,10 +26,15 @@ pub(crate) enum Work {
 }
 
 /// What background work has used in the entry that is being applied.
-pub(crate) type Turns = BTreeMap<Work, Turn>;
+#[derive(Default)]
+pub(crate) struct Turns {
+    used: BTreeMap<Work, Turn>,
+    /// Makes turns end where those of another run have, whatever fuel they use. Only a dry run sets it.
+    pub(crate) ends: Option<TurnEnds>,
+}
 
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Turn {
+struct Turn {
     fuel: u64,
     steps: u64,
 }
@@ -38,22 +43,22 @@ pub(crate) struct Turn {
 #[derive(Clone, Default, PartialEq)]
 pub struct TurnEnds(BTreeMap<Work, u64>);
 
-impl TurnEnds {
-    pub(crate) fn of(turns: &Turns) -> Self {
-        let ended = turns.iter().filter(|it| it.1.fuel >= TURN_FUEL);
-        Self(ended.map(|(work, turn)| (*work, turn.steps)).collect())
+impl Turns {
+    /// Begins the turns of another entry.
+    pub(crate) fn clear(&mut self) {
+        self.used.clear();
+    }
+
+    /// Where the turns of this entry have ended so far.
+    pub(crate) fn ended(&self) -> TurnEnds {
+        let ended = self.used.iter().filter(|it| it.1.fuel >= TURN_FUEL);
+        TurnEnds(ended.map(|(work, turn)| (*work, turn.steps)).collect())
     }
 }
 
-/// The refusal of a response whose entry has no fuel left for its handler. The next entry can take it.
-pub fn turn_is_over() -> Rejection {
-    let message = "the plugin's handlers have used the fuel of this log entry";
-    Rejection::new(RejectionCode::Busy, message)
-}
-
-impl Machine {
+impl Kernel {
     /// Does a bounded piece of the background work.
-    pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<Outcome, Fault> {
+    pub(crate) fn work(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
         let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
         ids.retain(|id| !self.state.migrations[id].row.awaits_verdict());
         if self.cluster_version() >= VERSION_TURNS {
@@ -66,35 +71,35 @@ impl Machine {
             if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2
                 && self.has_turn(Work::Migrations)
             {
-                let fuel_before = self.state.system.running.fuel;
+                let fuel_before = self.fuel();
                 self.migrator(moment).migrate_some(id)?;
-                let fuel = self.state.system.running.fuel - fuel_before;
+                let fuel = self.fuel() - fuel_before;
                 self.charge_turn(Work::Migrations, fuel + STEP_FUEL);
             }
         }
         if self.state.layers.overlay_bytes() <= self.state.limits.overlay_bytes_max / 2 {
-            let (_, mut cx, _) = self.split(moment);
+            let (mut cx, _) = self.lend(moment);
             cx.sweep_indexes()?;
             cx.drop_some()?;
         }
-        self.bulk(moment).expire_kept()?;
-        self.failed_timers(moment).sweep_timers()?;
-        Ok(Ok(Reply::Ok))
+        let (mut cx, parts) = self.lend(moment);
+        parts.kept.expire(&mut cx, parts.catalogue)?;
+        self.failed_timers(moment).sweep_timers()
     }
 
     /// Whether another step of this work may begin in this entry.
     #[hostd_planted::site("endless-turn")]
     pub(crate) fn has_turn(&self, work: Work) -> bool {
-        let used = self.turns.get(&work).copied().unwrap_or_default();
-        match &self.turn_ends {
+        let used = self.turns.used.get(&work).copied().unwrap_or_default();
+        match &self.turns.ends {
             _ if self.cluster_version() < VERSION_TURNS => true,
             Some(ends) => ends.0.get(&work).is_none_or(|steps| used.steps < *steps),
             None => used.fuel < TURN_FUEL,
         }
     }
 
-    pub(crate) fn charge_turn(&mut self, work: Work, fuel: u64) {
-        let turn = self.turns.entry(work).or_default();
+    fn charge_turn(&mut self, work: Work, fuel: u64) {
+        let turn = self.turns.used.entry(work).or_default();
         turn.fuel += fuel;
         turn.steps += 1;
     }
@@ -103,7 +108,9 @@ impl Machine {
     pub(crate) fn count_run(
         &mut self,
         moment: &Moment<'_>,
-        (work, plugin, kind): (Work, u32, Kind<'_>),
+        work: Work,
+        plugin: u32,
+        kind: Kind<'_>,
         outcome: &Outcome,
         fuel: u64,
     ) {
