@@ -6,13 +6,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// `hostd-sdk`, `hostd-testing`, and all crates of this workspace that they depend on.
-const CRATES: [&str; 14] = [
+const CRATES: [&str; 15] = [
     "guest-sdk",
     "guest-sdk/build",
     "guest-sdk/macros",
     "guest-sdk/testing",
     "host/features/app",
     "host/support/files",
+    "host/core/kernel",
     "host/features/machine",
     "host/support/planted",
     "host/support/planted/macros",

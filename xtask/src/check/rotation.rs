@@ -40,15 +40,19 @@ const PLANTED: &str = "host/support/planted tests/simulation/src/checks";
 pub(super) const ROTATING: &[Check] = &[
     check(
         &stories::FAILURES,
-        "client/src host/features/gateway/src/quic host/features/gateway/src/tcp host/features/machine/src/sessions host/features/machine/src/state host/core/quic \
-         host/core/replica/src host/core/store/src tests/cluster/src tests/cluster/stories/support",
+        "client/src host/features/gateway/src/quic host/features/gateway/src/tcp \
+         host/core/kernel/src/sessions host/core/kernel/src/state host/core/quic \
+         host/core/replica/src host/core/store/src tests/cluster/src \
+         tests/cluster/stories/support",
     ),
     check(&planted("planted-1"), PLANTED),
     check(
         &steps::SDKS,
-        "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros guest-sdk/src guest-sdk/typescript \
-         host/core/schema/vectors.json tests/conformance/migration tests/conformance/mistakes tests/conformance/model tests/conformance/probes tests/conformance/sweep \
-         tests/conformance/steps tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
+        "guest-sdk/build/src/go guest-sdk/build/src/typescript guest-sdk/go guest-sdk/macros \
+         guest-sdk/src guest-sdk/typescript host/core/schema/vectors.json \
+         tests/conformance/migration tests/conformance/mistakes tests/conformance/model \
+         tests/conformance/probes tests/conformance/sweep tests/conformance/steps \
+         tests/conformance/tests/sdks* tests/conformance/web.script tests/fixtures wit",
     ),
     check(
         &steps::DOC,
@@ -56,8 +60,10 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::NODE,
-        "host/support/files host/support/subprocess host/features/gateway/src/boxed.rs host/features/gateway/src/gateway.rs host/features/gateway/src/lib.rs host/features/gateway/src/limits.rs \
-         host/features/gateway/src/seldom.rs host/features/gateway/src/service.rs host/hostd/src host/support/version hostctl/src \
+        "host/support/files host/support/subprocess host/features/gateway/src/boxed.rs \
+         host/features/gateway/src/gateway.rs host/features/gateway/src/lib.rs \
+         host/features/gateway/src/limits.rs host/features/gateway/src/seldom.rs \
+         host/features/gateway/src/service.rs host/hostd/src host/support/version hostctl/src \
          tests/cluster/stories/replies",
     ),
     check(&planted("planted-2"), PLANTED),
@@ -67,37 +73,46 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::FUZZ,
-        "host/core/protocol/src host/core/query/src host/core/schema/src tests/fuzz host/features/app/src tools/data/src/sql xtask/src/fuzz.rs",
+        "host/core/protocol/src host/core/query/src host/core/schema/src tests/fuzz \
+         host/features/app/src tools/data/src/sql xtask/src/fuzz.rs",
     ),
     check(
         &stories::ACCESS,
-        "host/features/gateway/src/auth* host/features/gateway/src/context.rs host/features/gateway/src/device.rs host/features/gateway/src/expiry.rs host/features/gateway/src/login* \
-         host/features/gateway/src/origin.rs host/features/gateway/src/refused.rs host/features/jwt host/features/machine/src/access host/features/machine/src/logins \
-         host/features/machine/src/passwords host/support/pki",
+        "host/features/gateway/src/auth* host/features/gateway/src/context.rs \
+         host/features/gateway/src/device.rs host/features/gateway/src/expiry.rs \
+         host/features/gateway/src/login* host/features/gateway/src/origin.rs \
+         host/features/gateway/src/refused.rs host/features/jwt host/features/machine/src/access \
+         host/features/machine/src/logins host/features/machine/src/passwords host/support/pki",
     ),
     check(&planted("planted-3"), PLANTED),
     check(&steps::COSTS, "plugins/kv"),
     check(
         &stories::BACKUP,
-        "host/features/archive host/features/backup host/features/machine/src/erasure host/features/replay host/core/replica/src/archiver host/core/replica/src/erasure \
+        "host/features/archive host/features/backup host/features/machine/src/erasure \
+         host/features/machine/src/replay host/features/machine/src/verification \
+         host/features/replay host/core/replica/src/archiver host/core/replica/src/erasure \
          host/features/verify tools/past",
     ),
     check(&planted("planted-4"), PLANTED),
     check(
         &steps::CLIENTS,
-        "client/go client/python client/typescript host/features/gateway/src/socket tests/conformance/generated \
-         tests/conformance/python-environment tests/conformance/tests/generated* tests/conformance/tests/sockets* \
+        "client/go client/python client/typescript host/features/gateway/src/socket \
+         tests/conformance/generated tests/conformance/python-environment \
+         tests/conformance/tests/generated* tests/conformance/tests/sockets* \
          tests/conformance/tests/support* tools/codegen",
     ),
     check(&steps::SIM, "tests/books tests/simulation xtask/src/sim.rs"),
     check(
         &stories::DATA,
-        "host/features/machine/src/data hostctl/src/data tests/cluster/stories/moving_in* tools/data",
+        "host/core/kernel/src/data host/features/machine/src/bulk \
+         host/features/machine/src/settings host/features/machine/src/tables hostctl/src/data \
+         tests/cluster/stories/moving_in* tools/data",
     ),
     check(&planted("planted-5"), PLANTED),
     check(
         &steps::PACKAGE,
-        "Cargo.lock LICENSE-* bench/plugins/loans host/support/install packaging xtask/src/install.rs xtask/src/package xtask/src/release",
+        "Cargo.lock LICENSE-* bench/plugins/loans host/support/install packaging \
+         xtask/src/install.rs xtask/src/package xtask/src/release",
     ),
     check(
         &steps::CLIENT_ALONE,
@@ -109,17 +124,25 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::HTTP,
-        "host/features/gateway/src/admission host/features/gateway/src/answer.rs host/features/gateway/src/call host/features/gateway/src/http host/features/gateway/src/live* \
-         host/features/gateway/src/audience.rs host/features/gateway/src/output.rs host/features/gateway/src/parse.rs host/features/gateway/src/proxies host/features/gateway/src/shown.rs \
-         host/features/gateway/src/similar.rs host/features/gateway/src/tcp_client.rs host/features/gateway/src/trace.rs host/features/gateway/src/watch* host/features/machine/src/outbox \
-         host/features/machine/src/watch host/features/outbox",
+        "host/features/gateway/src/admission host/features/gateway/src/answer.rs \
+         host/features/gateway/src/call host/features/gateway/src/http \
+         host/features/gateway/src/live* host/features/gateway/src/audience.rs \
+         host/features/gateway/src/output.rs host/features/gateway/src/parse.rs \
+         host/features/gateway/src/proxies host/features/gateway/src/shown.rs \
+         host/features/gateway/src/similar.rs host/features/gateway/src/tcp_client.rs \
+         host/features/gateway/src/trace.rs host/features/gateway/src/watch* \
+         host/features/machine/src/outbox host/features/machine/src/watch \
+         host/features/machine/src/webhooks host/features/machine/src/routes.rs \
+         host/features/outbox",
     ),
     check(&planted("planted-6"), PLANTED),
     check(
         &steps::OPENAPI,
-        "host/features/gateway/src/http/app* host/features/gateway/src/http/calls.rs host/features/gateway/src/http/openapi* host/core/schema/src/encode.rs \
-         host/core/schema/src/named.rs host/core/schema/src/reply.rs host/core/schema/src/route host/core/schema/src/scalar.rs \
-         tests/conformance/openapi tests/conformance/tests/openapi.rs tests/fixtures/exact",
+        "host/features/gateway/src/http/app* host/features/gateway/src/http/calls.rs \
+         host/features/gateway/src/http/openapi* host/core/schema/src/encode.rs \
+         host/core/schema/src/named.rs host/core/schema/src/reply.rs host/core/schema/src/route \
+         host/core/schema/src/scalar.rs tests/conformance/openapi \
+         tests/conformance/tests/openapi.rs tests/fixtures/exact",
     ),
     check(
         &steps::EXAMPLES,
@@ -127,15 +150,23 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::SIM_SEEDS,
-        "host/features/machine/src/lib.rs host/features/machine/src/machine host/features/machine/src/sessions \
-         host/features/machine/src/state host/features/machine/src/view host/core/replica/src host/core/store/src tests/simulation/src",
+        "host/core/kernel/src/apply host/core/kernel/src/lib.rs host/core/kernel/src/observer.rs \
+         host/features/machine/src/features.rs host/features/machine/src/lib.rs \
+         host/features/machine/src/machine host/core/kernel/src/sessions \
+         host/core/kernel/src/state host/features/machine/src/view host/core/replica/src \
+         host/core/store/src tests/simulation/src",
     ),
     check(
         &stories::PLUGINS,
-        "host/features/gateway/src/call host/features/gateway/src/sites.rs host/hostd/src/dev host/hostd/src/service/deploy.rs \
-         host/features/machine/src/deploy host/features/machine/src/plugins host/features/machine/src/sandbox host/features/machine/src/sites host/features/machine/src/time \
-         hostctl/src/deploy plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket plugins/timeseries \
-         tests/converting tests/fixtures",
+        "host/features/gateway/src/call host/features/gateway/src/sites.rs host/hostd/src/dev \
+         host/hostd/src/service/deploy.rs host/features/machine/src/deploy \
+         host/core/kernel/src/plugins host/core/kernel/src/sandbox \
+         host/features/machine/src/sites host/core/kernel/src/time \
+         host/features/machine/src/extensions.rs host/features/machine/src/inspect.rs \
+         host/features/machine/src/invariants host/features/machine/src/ownership \
+         host/features/machine/src/timers host/features/machine/src/zones.rs hostctl/src/deploy \
+         plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket \
+         plugins/timeseries tests/converting tests/fixtures",
     ),
     check(&planted("planted-7"), PLANTED),
     check(
@@ -148,8 +179,10 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &stories::REDIS,
-        "host/features/gateway/src/burst.rs host/features/gateway/src/call host/features/gateway/src/resp host/features/gateway/src/tcp_client.rs \
-         host/features/gateway/src/wait_queues* host/support/glob host/features/machine/src/data/keyspace plugins/kv/src",
+        "host/features/gateway/src/burst.rs host/features/gateway/src/call \
+         host/features/gateway/src/resp host/features/gateway/src/tcp_client.rs \
+         host/features/gateway/src/wait_queues* host/support/glob \
+         host/core/kernel/src/data/keyspace plugins/kv/src",
     ),
     check(&planted("planted-8"), PLANTED),
     check(
@@ -164,22 +197,26 @@ pub(super) const ROTATING: &[Check] = &[
     check(
         &steps::WITHOUT_SDK,
         "docs/reference/plugins/other-languages.md docs/reference/plugins/wasip2.md \
-         host/features/machine/src/access/imports.rs host/features/machine/src/data/keyspace/imports \
-         host/features/machine/src/data/settings/imports.rs host/features/machine/src/data/tables/imports.rs host/features/machine/src/outbox/imports.rs \
-         host/features/machine/src/plugins/logs/imports.rs host/features/machine/src/sandbox host/features/machine/src/time/imports.rs \
-         host/features/machine/src/time/timers/imports.rs host/features/machine/src/watch/imports.rs plugins/other-languages \
-         tests/conformance/tests/languages.rs wit",
+         host/core/kernel/src/data/keyspace/imports host/core/kernel/src/data/settings/imports.rs \
+         host/core/kernel/src/data/tables/imports.rs host/features/machine/src/outbox/imports.rs \
+         host/core/kernel/src/plugins/logs/imports.rs host/core/kernel/src/sandbox \
+         host/core/kernel/src/time/imports.rs host/core/kernel/src/time/timers/imports.rs \
+         plugins/other-languages tests/conformance/tests/languages.rs wit",
     ),
     check(
         &steps::REDIS_LIBRARIES,
-        "host/features/gateway/src/resp plugins/kv/lua/src plugins/kv/src tests/conformance/clients tests/conformance/redis-suite \
-         tests/conformance/tests/clients.rs tests/conformance/tests/libraries* tests/conformance/tests/redis_suite*",
+        "host/features/gateway/src/resp plugins/kv/lua/src plugins/kv/src \
+         tests/conformance/clients tests/conformance/redis-suite \
+         tests/conformance/tests/clients.rs tests/conformance/tests/libraries* \
+         tests/conformance/tests/redis_suite*",
     ),
     check(
         &steps::WEB_TEMPLATE,
-        "client/typescript/src host/features/gateway/src/sites.rs host/features/machine/src/logins host/features/machine/src/passwords \
-         host/features/machine/src/sites hostctl/templates tests/conformance/tests/web_template.rs tests/conformance/web-template \
-         tools/project examples/web-recipes",
+        "client/typescript/src host/features/gateway/src/sites.rs \
+         host/features/machine/src/logins host/features/machine/src/passwords \
+         host/features/machine/src/sites hostctl/templates \
+         tests/conformance/tests/web_template.rs tests/conformance/web-template tools/project \
+         examples/web-recipes",
     ),
     check(
         &steps::CONTAINERS,
@@ -187,8 +224,10 @@ pub(super) const ROTATING: &[Check] = &[
     ),
     check(
         &steps::COMPILERS,
-        "Cargo.lock host/features/machine/build.rs host/features/machine/src/sandbox/engine.rs host/features/machine/src/sandbox/config.rs \
-         host/features/machine/src/sandbox/meter host/features/machine/tests/machine/meter.rs host/features/machine/tests/machine/recorded tests/modules",
+        "Cargo.lock host/core/kernel/build.rs host/core/kernel/src/sandbox/engine.rs \
+         host/core/kernel/src/sandbox/config.rs host/core/kernel/src/sandbox/meter \
+         host/features/machine/tests/machine/meter.rs \
+         host/features/machine/tests/machine/recorded tests/modules",
     ),
     check(&steps::SITE, "docs xtask/site xtask/src/docs.rs"),
     check(

@@ -514,6 +514,7 @@ pub(super) const COMPILERS: Step = Step {
     targets: &[],
     run: |_, _| {
         let targets = [
+            "--package=hostd-kernel",
             "--package=hostd-machine",
             "--features=wasmtime/pulley",
             "--lib",

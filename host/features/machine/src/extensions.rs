@@ -2,9 +2,9 @@
 //!
 //! It must not know: what these functions do.
 
+use hostd_kernel::sandbox::{Extensions, Import, Keeper};
 use hostd_protocol::cluster_version::{VERSION_LOGINS, VERSION_OUTBOX, VERSION_PENDING};
 
-use crate::sandbox::{Extensions, Import, Keeper};
 use crate::{logins, outbox};
 
 /// For [`Engine::new`](crate::Engine::new).

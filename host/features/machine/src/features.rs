@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::state::State;
 use hostd_protocol::Policy;
 use hostd_protocol::cluster_version::{VERSION_CLIENT_RULES, VERSION_END_USERS};
 
 use crate::erasure::Rounds;
 use crate::outbox::OutboxVersion;
-use crate::state::State;
 use crate::{Fault, access};
 
 pub(crate) struct Features {

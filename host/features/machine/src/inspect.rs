@@ -2,12 +2,12 @@
 //!
 //! It must not know: the state of any cluster.
 
+use hostd_kernel::sandbox::{CompileError, Diagnosis, Engine, Plugin, PluginError};
 use hostd_protocol::PluginDescription;
 use hostd_schema::Schema;
 
 use crate::Fault;
 use crate::ownership::{declared_checks, ownership_of};
-use crate::sandbox::{CompileError, Diagnosis, Engine, Plugin, PluginError};
 
 /// The result of inspecting a component.
 #[derive(Clone, Debug, Default)]

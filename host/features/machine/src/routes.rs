@@ -2,6 +2,8 @@
 //!
 //! It must not know: HTTP itself. The schema says which status a reply has.
 
+use hostd_kernel::apply::{Kernel, Ran};
+use hostd_kernel::plugins::catalogue::Target;
 use hostd_protocol::cluster_version::VERSION_STRICT;
 use hostd_protocol::{Rejection, RejectionCode, Reply};
 use hostd_schema::CommandSpec;
@@ -9,8 +11,6 @@ use hostd_store::Layers;
 
 use crate::Fault;
 use crate::access::guards;
-use crate::kernel::{Kernel, Ran};
-use crate::plugins::catalogue::Target;
 
 /// Undoes a call whose answer must not be sent with its changes. Returns a reply that declines a delivery, which the sender still
 /// gets.

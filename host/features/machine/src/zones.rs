@@ -2,9 +2,9 @@
 //!
 //! It must not know: who asks.
 
+use hostd_kernel::time::zones;
 use hostd_protocol::Command;
 
-use crate::time::zones;
 use crate::view::View;
 use crate::{Fault, Plugin};
 

@@ -21,7 +21,8 @@ use cluster_tests::workspace_root;
 use source::Module;
 
 /// Crates whose modules are layers. The first lines of each module say what it must not know.
-const LAYERED: [&str; 7] = [
+const LAYERED: [&str; 8] = [
+    "host/core/kernel",
     "host/features/archive",
     "host/features/backup",
     "host/features/gateway",
@@ -50,10 +51,11 @@ const FLAT: [&str; 14] = [
 ];
 
 /// (crate, child, owner): in this crate, `feature::child` counts as `owner::feature`, also if the feature is in a folder.
-const PARTS: [(&str, &str, &str); 3] = [
+const PARTS: [(&str, &str, &str); 4] = [
+    ("host/core/kernel", "commands", "apply"),
+    ("host/core/kernel", "imports", "sandbox::imports"),
     ("host/features/machine", "commands", "machine"),
     ("host/features/machine", "reads", "view"),
-    ("host/features/machine", "imports", "sandbox::imports"),
 ];
 
 /// Checks all crates, and says which files close a circle.

@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::plugins::migrations::{self, Migrations};
+use hostd_kernel::sandbox::{Callee, Caller, Directory, Named};
 use hostd_protocol::cluster_version::VERSION_CALLS;
 use hostd_protocol::{Access, Policy, Rejection, RejectionCode, Reply};
 
 use super::policy;
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::{self, Migrations};
-use crate::sandbox::{Callee, Caller, Directory, Named};
 
 /// The parts of the state that decide about a call. None of them changes while a command runs.
 pub(crate) struct Callees {

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::operation::{CERTIFICATES, EXACT_RULES, ISSUERS};
 use hostd_protocol::{Outcome, Policy, PolicyChange, Reply, TimeNs};
 
 use super::policy::{self, Action};
 use super::rows;
 use crate::machine::Machine;
-use crate::time::Moment;
 
 impl Machine {
     /// Turns the rights that clients have without rules into rules, for the cluster version that needs those.

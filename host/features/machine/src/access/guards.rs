@@ -3,12 +3,12 @@
 //! A strict plugin whose reply has such a secret is never activated. An older one is installed
 //! already, so only outsiders lose that command.
 
+use hostd_kernel::plugins::catalogue::Target;
+use hostd_kernel::sandbox::Plugin;
 use hostd_protocol::cluster_version::VERSION_GUARDS;
 use hostd_protocol::{Policy, Rejection, RejectionCode, Reply};
 
 use super::policy::is_outsider;
-use crate::plugins::catalogue::Target;
-use crate::sandbox::Plugin;
 
 /// Refuses an outsider's call of a command whose reply is declared with a stored secret.
 #[inline]

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::enroll::{ENROLLED_MAX, TOKEN_ID_BYTES_MAX, TOKEN_TTL_MAX_NS, TOKENS_MAX};
 use hostd_protocol::{
     NodeId, Outcome, Policy, Rejection, RejectionCode, Reply, TimeNs, TokenChange,
@@ -13,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use super::policy::{Action, judge};
 use crate::Fault;
-use crate::time::Moment;
 
 const TOKENS: &[u8] = b"tokens";
 

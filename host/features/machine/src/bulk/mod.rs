@@ -7,4 +7,4 @@
 pub(crate) mod commands;
 pub(crate) mod reads;
 
-use crate::data::kept::{Entry, Form, Journal, KeptRows, KeptTable};
+use hostd_kernel::data::kept::{Entry, Form, Journal, KeptRows, KeptTable};

@@ -1,5 +1,7 @@
 //! Lists the kept rows, and those that an upgrade would delete.
 
+use hostd_kernel::data::keyspace::placement::prefixes_of;
+use hostd_kernel::sandbox::Plugin;
 use hostd_protocol::rows::bulk::{Kept, Kind};
 use hostd_protocol::{TimeNs, database};
 use hostd_schema::steps::{Chain, Work};
@@ -7,8 +9,6 @@ use hostd_schema::{Finding, Layout, Severity};
 
 use super::{Form, KeptTable};
 use crate::Fault;
-use crate::data::keyspace::placement::prefixes_of;
-use crate::sandbox::Plugin;
 use crate::view::View;
 
 pub(super) fn form_of(plugin: &Plugin, layout: &Layout) -> Form {

@@ -9,6 +9,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_kernel::data::settings;
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::outbox::{Endpoint, EndpointOptions};
 use hostd_protocol::rollback::ChangeKind;
@@ -19,11 +21,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::records;
-use crate::Fault;
-use crate::data::settings;
 use crate::outbox::endpoints;
-use crate::plugins::catalogue::Catalogue;
-use crate::sites;
+use crate::{Fault, sites};
 
 /// The length of a list before cluster version 17, and from then on.
 pub(super) const DEPLOYS_MAX: usize = 5;

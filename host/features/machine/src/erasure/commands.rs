@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::Reply;
 use hostd_protocol::erasure::Round;
 
 use super::Mark;
 use crate::machine::Machine;
-use crate::time::Moment;
 
 impl Machine {
     /// Replies nil if another round has overtaken this one.

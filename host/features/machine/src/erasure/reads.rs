@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use hostd_kernel::plugins::writers;
 use hostd_protocol::TimeNs;
 use hostd_protocol::erasure::Hold;
 
 use super::Rounds;
 use crate::Fault;
-use crate::plugins::writers;
 use crate::view::View;
 use crate::webhooks::deliveries;
 

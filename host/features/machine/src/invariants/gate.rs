@@ -10,8 +10,7 @@ use hostd_protocol::migration::MigrationVerdict;
 use hostd_protocol::{Command, TimeNs};
 
 use crate::Fault;
-use crate::invariants::reads::Audit;
-use crate::invariants::reads::AuditsReader;
+use crate::invariants::reads::{Audit, AuditsReader};
 use crate::view::View;
 
 /// Invariants that a failure names.

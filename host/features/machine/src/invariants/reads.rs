@@ -4,6 +4,14 @@ pub(crate) mod monitor;
 
 use std::sync::Arc;
 
+use hostd_kernel::data::keyspace::prefetch::KeyPatterns;
+use hostd_kernel::data::settings::staged;
+use hostd_kernel::plugins::catalogue::{Installed, Record};
+use hostd_kernel::plugins::migrations::{Migration, patch};
+use hostd_kernel::sandbox::output::Level;
+use hostd_kernel::sandbox::{
+    Blueprint, CommandTime, Instance, InstancePool, Message, Plugin, QueryInstances,
+};
 use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::invariants::{Checked, Failure, Verdict};
 use hostd_protocol::text::shortened;
@@ -13,15 +21,7 @@ use hostd_store::{Layers, prefix_end};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
-use crate::data::keyspace::prefetch::KeyPatterns;
-use crate::data::settings::staged;
 use crate::outbox::pending::Pending;
-use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::migrations::{Migration, patch};
-use crate::sandbox::output::Level;
-use crate::sandbox::{
-    Blueprint, CommandTime, Instance, InstancePool, Message, Plugin, QueryInstances,
-};
 use crate::view::{Dependencies, View};
 
 /// A step ends after so many rows, bytes of rows, or units of fuel.

@@ -1,5 +1,8 @@
 //! Ends the logins of a user for an admin, and removes expired ones.
 
+use hostd_kernel::apply::Ran;
+use hostd_kernel::plugins::catalogue::{Installed, Target};
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::VERSION_ACCOUNT_CHANGES;
 use hostd_protocol::logins::UserLogins;
 use hostd_protocol::{Claims, Outcome, Rejection, RejectionCode, Reply, Revision};
@@ -7,10 +10,7 @@ use hostd_store::{Layers, Writes};
 
 use super::{Logins, issuers};
 use crate::Fault;
-use crate::kernel::Ran;
 use crate::machine::Machine;
-use crate::plugins::catalogue::{Installed, Target};
-use crate::time::Moment;
 
 impl Machine {
     pub(crate) fn end_logins(

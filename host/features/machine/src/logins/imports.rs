@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use hostd_kernel::sandbox::RunCheck;
+use hostd_kernel::sandbox::errors::trapped;
+use hostd_kernel::sandbox::host::{HostState, Interface, Scope, Store, Task, charge, charge_bytes};
 use hostd_protocol::logins::{TOKEN_PREFIX, issuer_and_user};
 use hostd_protocol::principal::{PROVIDER_BYTES_MAX, is_provider_name};
 use hostd_protocol::{Rejection, hex};
@@ -11,9 +14,6 @@ use hostd_store::{Writes, space_prefix};
 
 use super::{Logins, Stored, id_of};
 use crate::Fault;
-use crate::sandbox::RunCheck;
-use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{HostState, Interface, Scope, Store, Task, charge, charge_bytes};
 
 /// Fuel for the rows of a login that is made or ended, and for a claim beside its bytes. These constants are fixed by the cluster version.
 const LOGIN_FUEL: usize = 20_000;

@@ -1,12 +1,12 @@
 //! Which plugins log users in.
 
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::logins::issuer_and_user;
 use hostd_protocol::{Claims, TimeNs};
 use hostd_store::Layers;
 
 use super::Logins;
 use crate::Fault;
-use crate::plugins::catalogue::Catalogue;
 
 /// Each with its name.
 pub(crate) fn all(catalogue: &Catalogue) -> impl Iterator<Item = (&str, Logins)> {

@@ -8,6 +8,7 @@ pub(crate) mod imports;
 pub(crate) mod issuers;
 pub(crate) mod reads;
 
+use hostd_kernel::plugins::catalogue::Installed;
 use hostd_protocol::logins::ID_DIGITS;
 use hostd_protocol::{Rejection, RejectionCode, TimeNs};
 use hostd_store::{Key, Layers, Revision, Span, Table, Writes, decode, encode};
@@ -15,7 +16,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::plugins::catalogue::Installed;
 
 /// Logins of one user. This and the next constants are fixed by the cluster version.
 const PER_USER_MAX: usize = 32;

@@ -1,15 +1,13 @@
 //! Finds the login of a token, and tells a node when logins may have ended.
 
-use hostd_protocol::Claims;
-use hostd_protocol::TimeNs;
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::principal::{JWT_PREFIX, subject_at};
-use hostd_store::{Writes, decode};
+use hostd_protocol::{Claims, TimeNs};
+use hostd_store::{Layers, Writes, decode};
 
 use super::{Logins, Row, SHARDS, Stored, id_of};
 use crate::Fault;
 use crate::logins::issuers;
-use crate::plugins::catalogue::Catalogue;
-use hostd_store::Layers;
 
 /// Who has a token.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,6 +5,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::{
     VERSION_CHANGES, VERSION_CLIENT_RULES, VERSION_FIRST_ATTEMPTS,
 };
@@ -17,8 +19,6 @@ use super::call::Call;
 use super::{Applied, Input, Machine, transaction};
 use crate::access::policy::{self, Action};
 use crate::access::tokens;
-use crate::sandbox::Event;
-use crate::time::Moment;
 use crate::{Fault, Position, sites};
 
 /// Limit for replaced values that views keep. Over it, no mid-batch snapshot is taken: each append to a

@@ -6,6 +6,12 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use hostd_kernel::apply::{Ran, Request, Run};
+use hostd_kernel::observer::Cause;
+use hostd_kernel::plugins::catalogue::{Catalogue, Target};
+use hostd_kernel::sandbox::{Event, Finished, Instance, Task};
+use hostd_kernel::sessions::CallIdentity;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::{VERSION_GUARDS, VERSION_SCHEMA, VERSION_STRICT};
 use hostd_protocol::{Access, Claims, Once, Outcome, Rejection, Reply};
 use hostd_schema::FoundPassword;
@@ -15,14 +21,8 @@ use super::commit::Committed;
 use super::{Called, Machine};
 use crate::access::callees::Callees;
 use crate::access::{guards, policy};
-use crate::kernel::{Ran, Request, Run};
 use crate::logins::{self, issuers, login_has_ended};
-use crate::observer::Cause;
 use crate::passwords::commands as passwords;
-use crate::plugins::catalogue::{Catalogue, Target};
-use crate::sandbox::{Event, Finished, Instance, Task};
-use crate::sessions::CallIdentity;
-use crate::time::Moment;
 use crate::{Fault, routes};
 
 /// A call, as it is in the log.

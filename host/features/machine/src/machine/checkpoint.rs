@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::Savepoint;
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::Revision;
 use hostd_store::{FlushJob, Flushed, Frozen, InstallError, SnapshotReader};
 
 use super::Machine;
 use crate::features::Features;
-use crate::kernel::Savepoint;
 use crate::logins::{begin_epoch, issuers};
 use crate::outbox::endpoints::Pauses;
-use crate::plugins::catalogue::Catalogue;
 use crate::webhooks::deliveries::{self, SWEPT_BY_CHECKPOINT};
 use crate::{Fault, Position};
 

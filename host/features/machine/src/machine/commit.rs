@@ -1,5 +1,10 @@
 //! Commits through the kernel, and shows the changes to the features that follow them.
 
+use hostd_kernel::apply::{Changes, Kernel, Part, Ran, Run};
+use hostd_kernel::observer::Cause;
+use hostd_kernel::plugins::catalogue::Installed;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::{Outcome, Rejection};
 use hostd_schema::Dates;
 use hostd_store::Writes;
@@ -9,12 +14,7 @@ use super::record::Recorder;
 use crate::Fault;
 use crate::bulk::commands::Bulk;
 use crate::features::Features;
-use crate::kernel::{Changes, Kernel, Part, Ran, Run};
 use crate::logins::Logins;
-use crate::observer::Cause;
-use crate::plugins::catalogue::Installed;
-use crate::sandbox::Event;
-use crate::time::Moment;
 use crate::watch::Collector;
 
 /// How a call has ended.

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hostd_kernel::apply::Part;
+use hostd_kernel::data::tables::indexes::Indexes;
+use hostd_kernel::sandbox::{Event, Plugin};
 use hostd_schema::{INDEX_TAG, Transition};
 use hostd_store::{Layers, Table, Writes, space_prefix};
 
 use crate::Fault;
-use crate::data::tables::indexes::Indexes;
-use crate::kernel::Part;
-use crate::sandbox::{Event, Plugin};
 
 pub(crate) type Changes = BTreeMap<Changed, [Option<Vec<u8>>; 2]>;
 

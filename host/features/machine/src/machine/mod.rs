@@ -37,15 +37,15 @@ pub use restore::{SnapshotSum, check_snapshot, restore};
 
 use crate::bulk::commands::Bulk;
 use crate::features::Features;
-use crate::kernel::{Durable, Kernel};
-use crate::plugins::logs::PluginLogs;
-use crate::sandbox::{Engine, Event};
 use crate::settings::commands::Settings;
-use crate::time::Moment;
 use crate::verification::Verifier;
 use crate::view::{View, Views};
 use crate::watch::{self, Collector, LazyChanged, Past};
 use crate::{Fault, OpenError, Position};
+use hostd_kernel::apply::{Durable, Kernel};
+use hostd_kernel::plugins::logs::PluginLogs;
+use hostd_kernel::sandbox::{Engine, Event};
+use hostd_kernel::time::Moment;
 use record::Recorder;
 
 /// The content of a log entry, as the machine sees it.

@@ -2,6 +2,11 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::Changes;
+use hostd_kernel::observer::Trace;
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::sandbox::{Event, Plugin, Traced};
+use hostd_kernel::time::Moment;
 use hostd_protocol::logins::hide_tokens;
 use hostd_protocol::outbox::RequestId;
 use hostd_protocol::timers::job_of;
@@ -14,15 +19,10 @@ use super::call::Call;
 use super::commit::Committed;
 use super::{Effects, Machine};
 use crate::Fault;
-use crate::kernel::Changes;
 use crate::logins::issuers;
-use crate::observer::Trace;
 use crate::outbox::{self, RequestRecord};
 use crate::ownership::Breach;
 use crate::ownership::reads::Checker;
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::{Event, Plugin, Traced};
-use crate::time::Moment;
 use crate::view::View;
 
 /// One run of a command, or of a timer's handler.

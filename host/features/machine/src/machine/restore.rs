@@ -6,6 +6,8 @@
 use std::io;
 use std::sync::Arc;
 
+use hostd_kernel::sandbox::Engine;
+use hostd_kernel::state::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, PARENT, RUNNING, Running};
 use hostd_protocol::Policy;
 use hostd_store::{InstallError, Revision, Row, StateDigest, Table, decode, encode, read_rows};
 use redb::StorageBackend;
@@ -14,8 +16,6 @@ use super::Machine;
 use crate::access::{restored, rows, tokens};
 use crate::logins::EPOCH;
 use crate::outbox::endpoints::{LOGGED_AFTER, PAUSES};
-use crate::sandbox::Engine;
-use crate::state::system::{BOOTSTRAP, ENGINE, MEMBERSHIP, PARENT, RUNNING, Running};
 use crate::{Fault, LaterPolicy, OpenError, Position};
 
 /// Sums of the rows of a snapshot.

@@ -1,12 +1,12 @@
 //! Names the command that stops a node, and rejects the commands that an operator has skipped.
 
+use hostd_kernel::observer::{WorkItem, WorkListener};
+use hostd_kernel::sessions::Admission;
+use hostd_kernel::time::Moment;
 use hostd_protocol::{Command, Once, Rejection};
 
 use super::Machine;
 use crate::Fault;
-use crate::observer::{WorkItem, WorkListener};
-use crate::sessions::Admission;
-use crate::time::Moment;
 
 impl Machine {
     /// What is being applied, or was applied last. After a fault or a panic, that is its cause.

@@ -3,6 +3,11 @@
 //! This is decided before the first of them runs. After that each is an ordinary command: if one is rejected, the
 //! others still take effect, as in Redis (<https://redis.io/docs/latest/develop/using-commands/transactions/>).
 
+use hostd_kernel::apply::overlay_is_full;
+use hostd_kernel::data::keyspace::databases::Database;
+use hostd_kernel::sandbox::{Event, busy};
+use hostd_kernel::state::State;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::{VERSION_CALLS, VERSION_WHOLE_TRANSACTIONS};
 use hostd_protocol::{Access, Command, Outcome, Policy, Rejection, RejectionCode, Reply, SeenKey};
 use hostd_store::space_prefix;
@@ -11,11 +16,6 @@ use super::Machine;
 use crate::Fault;
 use crate::access::callees::can_reach_migration;
 use crate::access::policy::{self, Action};
-use crate::data::keyspace::databases::Database;
-use crate::kernel::overlay_is_full;
-use crate::sandbox::{Event, busy};
-use crate::state::State;
-use crate::time::Moment;
 
 /// All calls of a transaction together may use this many times the fuel of a command. No node applies anything else
 /// meanwhile.

@@ -1,14 +1,14 @@
 //! The import `wit/outbox.wit`, and the export `respond`. Requests are rows of the state, so a rejected command sends none.
 
+use hostd_kernel::sandbox::errors::trapped;
+use hostd_kernel::sandbox::host::{Interface, Store, charge};
+use hostd_kernel::sandbox::{Finished, Handler, Instance, Task};
 use hostd_protocol::cluster_version::VERSION_SHORT_KEYS;
 use hostd_protocol::outbox::{self, Header, HttpRequest, HttpResponse, check_handler};
 use hostd_protocol::{Rejection, RejectionCode, Revision};
 use wasmtime::component::{ComponentType, Lift, Lower};
 
 use crate::outbox::{Queue, rows};
-use crate::sandbox::errors::trapped;
-use crate::sandbox::host::{Interface, Store, charge};
-use crate::sandbox::{Finished, Handler, Instance, Task};
 
 /// Fuel for the rows of a request, and for each of its headers, beside that for its bytes. Fixed by the cluster version.
 const REQUEST_FUEL: usize = 5_000;

@@ -8,14 +8,13 @@ use hostd_protocol::outbox::{
 };
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Rejection, TimeNs};
-use hostd_store::{Span, Table, Writes, decode, decode_with};
+use hostd_store::{Layers, Span, Table, Writes, decode, decode_with};
 
 use super::endpoints::{self, Pauses};
 use super::flows::{Flow, FlowPosition, UNSORTED};
 use super::rows::{self, Failed, Request, Sender};
 use super::{AttemptTimes, OutboxVersion, Queue};
 use crate::Fault;
-use hostd_store::Layers;
 
 /// Size of the rows after which a page ends.
 const PAGE_BYTES: usize = 16 << 20;

@@ -5,12 +5,11 @@
 //! first flow, those up to 256 into the second, and so on. So a small run also passes a large one of the same command, and
 //! the number of flows depends on the plugins' code, not on the backlog.
 
+use hostd_kernel::apply::Run;
+use hostd_kernel::observer::Cause;
+use hostd_kernel::time::Moment;
 use hostd_protocol::timers::job_of;
 use serde::{Deserialize, Serialize};
-
-use crate::kernel::Run;
-use crate::observer::Cause;
-use crate::time::Moment;
 
 /// What has made a request, as hashes. The default is for requests whose source is not known any more.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

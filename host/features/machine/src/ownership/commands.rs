@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::Run;
+use hostd_kernel::plugins::catalogue::Target;
+use hostd_kernel::time::Moment;
 use hostd_protocol::Outcome;
 use serde_bytes::ByteBuf;
 
 use super::reads::{CheckedCall, Checker, Logged};
 use super::{Breach, OwnershipChecks};
 use crate::Fault;
-use crate::kernel::Run;
 use crate::machine::Machine;
-use crate::plugins::catalogue::Target;
-use crate::time::Moment;
 use crate::view::View;
 
 impl Machine {

@@ -7,13 +7,14 @@ mod breach;
 mod commands;
 pub(crate) mod reads;
 
-use crate::sandbox::PluginError;
-use hostd_schema::Ownership;
 use std::sync::Arc;
+
+use hostd_kernel::sandbox::PluginError;
+use hostd_schema::Ownership;
 
 pub use breach::{Breach, BreachKind};
 
-use crate::sandbox::Plugin;
+use hostd_kernel::sandbox::Plugin;
 
 /// Decides about a row of a table without ownership checks. True allows the access.
 pub type Fallback = Arc<dyn Fn(&RowAccess<'_>) -> bool + Send + Sync>;

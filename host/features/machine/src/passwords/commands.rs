@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use hostd_kernel::apply::{Kernel, Ran, Run};
+use hostd_kernel::data::keyspace::databases::Database;
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
 use hostd_protocol::cluster_version::VERSION_GUARDS;
 use hostd_protocol::{Rejection, RejectionCode};
 use hostd_schema::{CommandSpec, FoundPassword, Layout, Password};
@@ -10,10 +13,7 @@ use serde_bytes::ByteBuf;
 
 use super::RIGHT;
 use crate::Fault;
-use crate::data::keyspace::databases::Database;
-use crate::kernel::{Kernel, Ran, Run};
 use crate::logins::issuers;
-use crate::plugins::catalogue::{Catalogue, Installed};
 
 /// The words of a call. `places` says which values the node has made: an upgrade since then may have turned a client's own
 /// text into a password, or a word into plain text.

@@ -1,17 +1,16 @@
 //! Finds out what a node must do about the passwords of a call.
 
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::principal::split_subject;
-use hostd_protocol::{Rejection, RejectionCode};
+use hostd_protocol::{Policy, Rejection, RejectionCode};
 use hostd_schema::{FoundPassword, Invalid, PASSWORD_BYTES_MAX, Password, ResolvedCommand};
+use hostd_store::Layers;
 use serde_bytes::ByteBuf;
 
 use super::hashing::normalized;
 use super::{PasswordAttempt, PasswordTask};
 use crate::Fault;
 use crate::access::policy;
-use crate::plugins::catalogue::Catalogue;
-use hostd_protocol::Policy;
-use hostd_store::Layers;
 
 fn refusal(invalid: Invalid) -> Rejection {
     Rejection::new(RejectionCode::InvalidArgument, invalid.to_string())

@@ -4,6 +4,12 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::plugins::migrations::commands::convert::Converter;
+use hostd_kernel::plugins::migrations::halt::Halt;
+use hostd_kernel::plugins::migrations::{Accounting, Moving, chains, in_space};
+use hostd_kernel::sandbox::Plugin;
+use hostd_kernel::time::Moment;
 use hostd_protocol::Revision;
 use hostd_protocol::migration::UpgradeOptions;
 use hostd_schema::Transition;
@@ -13,12 +19,6 @@ use super::Replay;
 use crate::Fault;
 use crate::machine::CallRecord;
 use crate::machine::effects::{Changed, ChangedKind, Changes, Effects, transition};
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::commands::convert::Converter;
-use crate::plugins::migrations::halt::Halt;
-use crate::plugins::migrations::{Accounting, Moving, chains, in_space};
-use crate::sandbox::Plugin;
-use crate::time::Moment;
 
 impl Replay {
     /// Fills [`CallRecord::effects`] from now on, so that they can be [converted](Self::convert) for the version `next`.

@@ -5,15 +5,15 @@
 
 use std::collections::BTreeMap;
 
+use hostd_kernel::observer::Merged;
+use hostd_kernel::time::timers::time_in;
 use hostd_protocol::outbox::RequestId;
 use hostd_protocol::timers::parse_run;
 use hostd_protocol::{Revision, TimeNs};
 use hostd_store::{Key, Row, Table, Value};
 
 use crate::Fault;
-use crate::observer::Merged;
 use crate::outbox::rows::endpoint_and_number;
-use crate::time::timers::time_in;
 
 /// Work that a command leaves for later.
 #[derive(Clone, Debug, PartialEq, Eq)]

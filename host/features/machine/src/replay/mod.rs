@@ -12,6 +12,12 @@ mod stepwise;
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::Kernel;
+use hostd_kernel::observer::Trail;
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::sandbox::{CompileError, Engine, Plugin};
+use hostd_kernel::state::system::{PARENT, System};
+use hostd_kernel::time::Moment;
 use hostd_protocol::logins::hide_tokens;
 use hostd_protocol::migration::{MigrationReport, UpgradeOptions};
 use hostd_protocol::{Entry, Limits, Rejection, RejectionCode, Revision, TimeNs};
@@ -19,14 +25,8 @@ use hostd_store::{Layers, SnapshotReader, Store, Table};
 use parking_lot::Mutex;
 
 use crate::invariants::reads::Audit;
-use crate::kernel::Kernel;
 use crate::machine::{Applied, CallRecord, Input, Machine};
-use crate::observer::Trail;
 use crate::ownership::OwnershipChecks;
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::{CompileError, Engine, Plugin};
-use crate::state::system::{PARENT, System};
-use crate::time::Moment;
 use crate::view::View;
 use crate::{Fault, Position};
 use shadow::Conversion;
@@ -199,7 +199,7 @@ impl Replay {
         };
         let state = &mut self.machine.kernel.state;
         let (name, next) = (&plugin.description().name, &plugin.settings);
-        let writes = crate::data::settings::forget_misread(&state.layers, name, next)?;
+        let writes = hostd_kernel::data::settings::forget_misread(&state.layers, name, next)?;
         let index = state.position.map_or(0, |position| position.index);
         state.layers.merge(writes, Revision::start_of(index))
     }

@@ -6,13 +6,13 @@
 use std::io;
 use std::sync::Arc;
 
+use hostd_kernel::sandbox::Engine;
 use hostd_protocol::Revision;
 use hostd_store::{ChangedRows, FlushJob, InstallError, Layers, Store, StoreOptions};
 use redb::StorageBackend;
 
 use crate::machine::Machine;
 use crate::replay::ReplaySource;
-use crate::sandbox::Engine;
 use crate::{Fault, OpenError, Position};
 
 /// Changes of several checkpoints are written together, up to this size.

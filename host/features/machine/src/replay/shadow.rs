@@ -5,18 +5,18 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::data::tables::indexes::{self, Indexes};
+use hostd_kernel::plugins::catalogue::Installed;
+use hostd_kernel::plugins::migrations::commands::convert::Converter;
+use hostd_kernel::plugins::migrations::halt::Halt;
+use hostd_kernel::plugins::migrations::{self, Gate, Moving, Phase};
+use hostd_kernel::state::State;
+use hostd_kernel::time::Moment;
 use hostd_protocol::Revision;
 use hostd_store::{Key, Layers, Row, Writes, space_prefix};
 
 use crate::Fault;
-use crate::data::tables::indexes::{self, Indexes};
 use crate::machine::Machine;
-use crate::plugins::catalogue::Installed;
-use crate::plugins::migrations::commands::convert::Converter;
-use crate::plugins::migrations::halt::Halt;
-use crate::plugins::migrations::{self, Gate, Moving, Phase};
-use crate::state::State;
-use crate::time::Moment;
 
 /// A migration that goes on after its version has taken over. The old key spaces keep the real rows, and the new ones get
 /// them converted. So no command sees what the new version has written before.

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use hostd_kernel::apply::TurnEnds;
+use hostd_kernel::data::tables::indexes::Indexes;
 use hostd_protocol::{Batch, Revision};
 use hostd_store::{Key, Table, WriteSet};
 
 use super::Replay;
 use super::shadow::{differing, put_with_entries};
-use crate::data::tables::indexes::Indexes;
-use crate::kernel::TurnEnds;
 use crate::machine::{Applied, CallRecord};
 use crate::view::View;
 use crate::{Fault, Position};

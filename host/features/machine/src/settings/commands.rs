@@ -2,17 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use hostd_kernel::data::settings::{self, Stored};
+use hostd_kernel::plugins::catalogue::Catalogue;
+use hostd_kernel::plugins::migrations::Migrations;
+use hostd_kernel::state::context::Context;
 use hostd_protocol::settings::{SettingValue, SettingsChange};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 use hostd_store::{Writes, encode};
 
 use crate::Fault;
-use crate::data::settings;
-use crate::data::settings::Stored;
-use crate::plugins::catalogue::Catalogue;
-use crate::plugins::migrations::Migrations;
-use crate::state::context::Context;
 
 /// Changes the rows of settings.
 pub(crate) struct Settings<'a> {

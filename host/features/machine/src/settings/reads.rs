@@ -1,14 +1,13 @@
 //! The settings of a plugin, as operators see them.
 
+use hostd_kernel::data::settings::{self, Stored};
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::Rejection;
 use hostd_protocol::settings::SettingInfo;
 use hostd_schema::{Setting, SettingType};
+use hostd_store::Layers;
 
 use crate::Fault;
-use crate::data::settings;
-use crate::data::settings::Stored;
-use crate::plugins::catalogue::Catalogue;
-use hostd_store::Layers;
 
 /// Reads the settings of plugins.
 pub struct SettingsReader<'a> {

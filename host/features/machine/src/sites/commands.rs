@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::site::{self, Digest, PIECE_BYTES, Publication, SiteChange, UPLOAD_BYTES_MAX};
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::{Key, Layers, Span, Writes, decode, encode, prefix_end};
@@ -10,7 +11,6 @@ use serde_bytes::ByteBuf;
 use super::{Kind, Release, Releases, Upkeep, digest_of, label, list, missing};
 use crate::Fault;
 use crate::machine::Machine;
-use crate::time::Moment;
 
 const HOUR_NS: TimeNs = 3_600_000_000_000;
 

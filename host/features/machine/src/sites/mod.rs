@@ -9,6 +9,8 @@ mod commands;
 mod lasting;
 pub(crate) mod reads;
 
+use hostd_kernel::state::VersionChange;
+use hostd_kernel::time::Moment;
 use hostd_protocol::site::{Digest, Rules, Site};
 use hostd_protocol::text::show_size;
 use hostd_protocol::{TimeNs, hex};
@@ -16,8 +18,6 @@ use hostd_store::{Key, Layers, Table, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::state::VersionChange;
-use crate::time::Moment;
 
 /// The kinds of rows of [`Table::Site`]. Each is the first byte of its keys.
 #[derive(Clone, Copy)]

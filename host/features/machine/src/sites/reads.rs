@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::Catalogue;
 use hostd_protocol::TimeNs;
 use hostd_protocol::site::{Digest, Site};
+use hostd_store::Layers;
 
 use super::lasting::outlives_deploy;
 use super::{Kind, Releases, Upkeep, last_digest, list, missing};
 use crate::Fault;
-use crate::plugins::catalogue::Catalogue;
-use hostd_store::Layers;
 
 /// Reads the sites and their files.
 pub struct SitesReader<'a> {

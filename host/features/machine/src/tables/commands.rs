@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::sessions::{Admission, CallIdentity};
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
 use hostd_protocol::rows::bulk::{BulkChange, Destination, Phase, Stepped};
 use hostd_protocol::rows::write::{
@@ -16,8 +18,6 @@ use crate::Fault;
 use crate::bulk::commands::Next;
 use crate::machine::record::changes;
 use crate::machine::{Called, Machine};
-use crate::sessions::{Admission, CallIdentity};
-use crate::time::Moment;
 
 impl Machine {
     #[hostd_planted::site("write-rows-twice")]

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use hostd_kernel::state::backoffs::Kind;
+use hostd_kernel::time::timers::jobs::name_and_key;
+use hostd_kernel::time::timers::schedules::Scheduled;
+use hostd_kernel::time::timers::{self, failed};
 use hostd_protocol::cluster_version::VERSION_TURNS;
 use hostd_protocol::timers::{
     Backoff, Job, ListedTimer, PendingSchedule, PendingTimer, PendingTimerPage, TIMERS_MAX,
@@ -11,11 +15,6 @@ use hostd_protocol::{FailedTimer, FailedTimerPage, Rejection, TimeNs, database};
 use hostd_store::{Span, Table, space_prefix};
 
 use crate::Fault;
-use crate::state::backoffs::Kind;
-use crate::time::timers;
-use crate::time::timers::failed;
-use crate::time::timers::jobs::name_and_key;
-use crate::time::timers::schedules::Scheduled;
 use crate::view::View;
 
 /// Bytes of ids and states after which a page ends.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use hostd_kernel::plugins::catalogue::Record;
+use hostd_kernel::plugins::migrations::Migration;
 use hostd_protocol::database;
 use hostd_store::Table;
 
 use super::{Rows, RowsQuestion};
 use crate::Fault;
-use crate::plugins::catalogue::Record;
-use crate::plugins::migrations::Migration;
 
 /// The plugins of a state, by the numbers that keys have.
 #[derive(Clone, Debug, Default)]

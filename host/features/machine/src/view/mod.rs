@@ -34,22 +34,22 @@ use serde_bytes::ByteBuf;
 pub use query::{Answered, Budget, Dependencies, Query, QueryTime};
 
 use crate::access::policy;
-use crate::data::kept::KeptRows;
-use crate::data::keyspace::usage::Usages;
 use crate::erasure::Rounds;
 use crate::features::Features;
-use crate::kernel::Kernel;
 use crate::outbox::OutboxVersion;
-use crate::plugins::catalogue::Catalogue;
-use crate::plugins::logs::PluginLogs;
-use crate::plugins::migrations::Migrations;
-use crate::plugins::uploads;
-use crate::sandbox::{Engine, Plugin};
-use crate::state::backoffs::Backoffs;
-use crate::state::system::System;
-use crate::time::dates::Dates;
-use crate::time::timers::failed::Groups;
 use crate::{Fault, Position};
+use hostd_kernel::apply::Kernel;
+use hostd_kernel::data::kept::KeptRows;
+use hostd_kernel::data::keyspace::usage::Usages;
+use hostd_kernel::plugins::catalogue::Catalogue;
+use hostd_kernel::plugins::logs::PluginLogs;
+use hostd_kernel::plugins::migrations::Migrations;
+use hostd_kernel::plugins::uploads;
+use hostd_kernel::sandbox::{Engine, Plugin};
+use hostd_kernel::state::backoffs::Backoffs;
+use hostd_kernel::state::system::System;
+use hostd_kernel::time::dates::Dates;
+use hostd_kernel::time::timers::failed::Groups;
 
 /// The state after some entry, frozen.
 pub struct View {

@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use hostd_kernel::data::settings::{self, Stored};
+use hostd_kernel::plugins::catalogue::Catalogue;
+use hostd_kernel::time::dates::Dates;
 use hostd_protocol::past::Secrets;
 use hostd_protocol::{Revision, TimeNs};
 use hostd_schema::{COUNTER_TAG, INDEX_TAG, ROW_TAG, SEQUENCE_TAG};
@@ -10,9 +13,6 @@ use hostd_store::{ReadSet, Span};
 
 use super::View;
 use crate::Fault;
-use crate::data::settings::{self, Stored};
-use crate::plugins::catalogue::Catalogue;
-use crate::time::dates::Dates;
 
 impl View {
     /// The same state with more secrets, another correction of dates, and a clock that shows at least `time`.

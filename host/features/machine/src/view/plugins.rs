@@ -1,27 +1,25 @@
 //! Describes the plugins for `hostctl plugin list` and `show`, and says which of their calls of each other would fail.
 
-use hostd_protocol::migration::{MigrationReport, RanStep};
+use std::sync::Arc;
+
+use hostd_kernel::data::tables::indexes::Indexes;
+use hostd_kernel::plugins::catalogue::{Installed, Record};
+use hostd_kernel::plugins::history::{History, Way};
+use hostd_kernel::plugins::migrations::{self, Phase};
+use hostd_kernel::plugins::writers::{self, Takeover};
+use hostd_kernel::sandbox::Plugin;
+use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_STEPS};
+use hostd_protocol::migration::{MigrationReport, RanStep, UpgradeOptions};
+use hostd_protocol::text::shortened;
 use hostd_protocol::{
     Access, CommandDescription, EVERYBODY, FailedMigration, Grant, MigrationInfo, PluginInfo,
-    Policy, ROOT, VersionInfo, hex,
+    Policy, ROOT, Rejection, RejectionCode, TimeNs, VersionInfo, hex,
 };
-use hostd_schema::{Command, Plugins, Report, Schema};
+use hostd_schema::{Command, Invariant, Plugins, Report, Schema};
 
 use crate::Fault;
 use crate::access::policy::{self, Action};
-use crate::data::tables::indexes::Indexes;
-use crate::plugins::catalogue::{Installed, Record};
-use crate::plugins::history::{History, Way};
-use crate::plugins::migrations::{self, Phase};
-use crate::plugins::writers::{self, Takeover};
-use crate::sandbox::Plugin;
 use crate::view::View;
-use hostd_protocol::cluster_version::{VERSION_ACCOUNTING, VERSION_STEPS};
-use hostd_protocol::migration::UpgradeOptions;
-use hostd_protocol::text::shortened;
-use hostd_protocol::{Rejection, RejectionCode, TimeNs};
-use hostd_schema::Invariant;
-use std::sync::Arc;
 
 /// Reads the plugins with their migrations, and what another version would change.
 pub struct PluginsReader<'a> {

@@ -3,6 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use hostd_kernel::data::keyspace::databases::Selection;
+use hostd_kernel::plugins::catalogue::{Installed, QUERY_FUEL_TIMES, Target};
+use hostd_kernel::sandbox::{
+    CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
+    QueryInstances, ReplyBudget, Task, TimeUse, end_run, is_failure,
+};
 use hostd_protocol::plugin_logs::Place;
 use hostd_protocol::{Access, Call, Claims, Outcome, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_schema::JsonForm;
@@ -14,13 +20,7 @@ use crate::Fault;
 use crate::access::callees::Callees;
 use crate::access::guards;
 use crate::access::policy::{self, Action};
-use crate::data::keyspace::databases::Selection;
 use crate::logins::login_has_ended;
-use crate::plugins::catalogue::{Installed, QUERY_FUEL_TIMES, Target};
-use crate::sandbox::{
-    CommandTime, Counters, Generator, Instances, Message, Messages, Nesting, Published,
-    QueryInstances, ReplyBudget, Task, TimeUse, end_run, is_failure,
-};
 
 /// How long a query may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,7 +152,7 @@ impl Ran<'_> {
             counters.add_call(self.outcome.is_err());
         }
         if is_last && !self.messages.is_empty() {
-            crate::plugins::logs::to_node_log(&view.catalogue, &self.messages);
+            hostd_kernel::plugins::logs::to_node_log(&view.catalogue, &self.messages);
             if let Some(logs) = &view.logs {
                 logs.add(
                     &view.catalogue,

@@ -1,12 +1,12 @@
 //! What the machine's own rows say: join tokens, uploads, versions of keys.
 
+use hostd_kernel::plugins::uploads;
 use hostd_protocol::{NodeId, Rejection, SeenKey, TimeNs, TokenInfo};
 use hostd_store::space_prefix;
 
 use super::View;
 use crate::Fault;
 use crate::access::tokens;
-use crate::plugins::uploads;
 
 impl View {
     /// Whether a token could be used at this time, or why not. This keeps requests without a valid token out of the log;

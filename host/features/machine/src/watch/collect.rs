@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::sandbox::Event;
 use hostd_protocol::cluster_version::VERSION_OMITTED_VALUES;
 use hostd_protocol::{ChangeEvent, Changed, Revision, codec, database};
 use hostd_schema::Dates;
@@ -14,8 +16,6 @@ use super::keys::KeyCollector;
 use super::lazy::{BLOCK_BYTES, Block, LazyChanged, Written};
 use super::pieces::{InPieces, Location, is_omitted};
 use crate::Fault;
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::sandbox::Event;
 
 /// If a command changes more than this, watchers are not sent each change, but are notified that the plugin's whole state
 /// is new. With its envelope, this much fits into a frame.

@@ -6,13 +6,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
 use hostd_protocol::codec;
 use hostd_schema::ROW_TAG;
 use hostd_store::Writes;
 use parking_lot::Mutex;
 use serde_bytes::Bytes;
-
-use crate::plugins::catalogue::{Catalogue, Installed};
 
 /// Memory of an entry besides its keys.
 const ENTRY_BYTES: usize = 64;

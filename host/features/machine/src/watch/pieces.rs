@@ -2,11 +2,11 @@
 
 use std::ops::Bound;
 
+use hostd_kernel::plugins::catalogue::Installed;
 use hostd_schema::{Pieces, Reference};
 use hostd_store::{Layers, Writes, space_prefix};
 
 use crate::Fault;
-use crate::plugins::catalogue::Installed;
 
 /// A value that a watched row refers to.
 pub(crate) struct InPieces<'a> {

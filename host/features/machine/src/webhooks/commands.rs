@@ -4,6 +4,9 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::observer::{Cause, Label};
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::{Deduplicate, DeliveryKey};
 
@@ -12,9 +15,6 @@ use crate::Fault;
 use crate::access::policy;
 use crate::machine::Machine;
 use crate::machine::call::Call;
-use crate::observer::{Cause, Label};
-use crate::sandbox::Event;
-use crate::time::Moment;
 
 impl Machine {
     /// The outcome of a call whose principal is that of a webhook.

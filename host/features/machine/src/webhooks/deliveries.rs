@@ -3,12 +3,12 @@
 //!
 //! It must not know: signatures, HTTP, how a handler runs.
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::{Claims, Limits, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::{Key, Layers, Revision, Span, Table, decode, encode};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::time::Moment;
 
 /// How long a delivery is remembered. Stripe retries for three days, and Standard Webhooks suggests 76 hours.
 const KEPT_DAYS: u64 = 7;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::Installed;
 use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
 use hostd_protocol::rows::bulk::Kind;
 
 use super::{Bulk, origin};
 use crate::bulk::Entry;
-use crate::plugins::catalogue::Installed;
 
 impl Bulk<'_> {
     /// Lets kept rows follow their database to its new number, and lets the journals of imports outlast a clearing. A staging

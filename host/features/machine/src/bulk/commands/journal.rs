@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_kernel::data::tables::references::Check;
+use hostd_kernel::plugins::catalogue::Installed;
 use hostd_protocol::cluster_version::VERSION_TABLE_SPACES;
 use hostd_protocol::rows::bulk::{Kind, LaterWrites, Phase, Stepped};
 use hostd_protocol::rows::write::{
@@ -21,8 +23,6 @@ use serde_bytes::ByteBuf;
 use super::{Bulk, Halt, KEPT_NS, Next, Pending, Waiting, invalid};
 use crate::Fault;
 use crate::bulk::{Entry, Journal};
-use crate::data::tables::references::Check;
-use crate::plugins::catalogue::Installed;
 use crate::tables::reads::edits::{Edited, Marks, NamedTable};
 
 /// An import with a batch that overwrites more is not kept. Fixed by the cluster version.
@@ -366,14 +366,5 @@ impl Bulk<'_> {
             marks.save_with(entry.plugin, mark, self.cx.layers, self.cx.moment.revision);
         }
         Ok(())
-    }
-}
-
-impl Journal {
-    fn rewind(&mut self) {
-        *self = Self {
-            batches: self.batches,
-            ..Self::default()
-        };
     }
 }

@@ -8,6 +8,11 @@ mod swap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_kernel::apply::Kernel;
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
+use hostd_kernel::plugins::migrations::Migrations;
+use hostd_kernel::state::context::Context;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::VERSION_PROTECTED_ROWS;
 use hostd_protocol::rows::bulk::{Action, BulkChange, KEPT_HOURS, KEPT_MAX, Kind, Phase, Stepped};
 use hostd_protocol::rows::write::{Step, Write, rejection};
@@ -18,11 +23,6 @@ use hostd_schema::Layout;
 use super::reads::form_of;
 use super::{Entry, Journal, KeptRows, KeptTable};
 use crate::Fault;
-use crate::kernel::Kernel;
-use crate::plugins::catalogue::{Catalogue, Installed};
-use crate::plugins::migrations::Migrations;
-use crate::state::context::Context;
-use crate::time::Moment;
 
 const KEPT_NS: TimeNs = KEPT_HOURS * 3_600_000_000_000;
 

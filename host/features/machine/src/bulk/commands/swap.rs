@@ -5,6 +5,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_kernel::apply::overlay_is_full;
+use hostd_kernel::data::keyspace::databases::Moved;
+use hostd_kernel::data::keyspace::usage::{self, Usage};
+use hostd_kernel::data::tables::references::{Check, Progress};
+use hostd_kernel::plugins::catalogue::Installed;
+use hostd_kernel::plugins::writers;
 use hostd_protocol::cluster_version::VERSION_ACCOUNT_CHANGES;
 use hostd_protocol::rows::bulk::{
     Kind, LaterWrites, NOT_EMPTY, Phase, Staged, Stepped, first_step,
@@ -19,12 +25,6 @@ use hostd_store::{Key, Span, Table, Writes, prefix_end, space_prefix, writes_byt
 use super::{Bulk, Halt, KEPT_NS, invalid, outcome_of};
 use crate::Fault;
 use crate::bulk::{Entry, KeptTable};
-use crate::data::keyspace::databases::Moved;
-use crate::data::keyspace::usage::{self, Usage};
-use crate::data::tables::references::{Check, Progress};
-use crate::kernel::overlay_is_full;
-use crate::plugins::catalogue::Installed;
-use crate::plugins::writers;
 use crate::tables::reads::edits::{Edited, NamedTable};
 
 impl Bulk<'_> {

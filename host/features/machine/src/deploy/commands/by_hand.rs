@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::VERSION_CHANGES;
 use hostd_protocol::deploy::Item;
 use hostd_protocol::migration::MigrationChange;
@@ -14,7 +15,6 @@ use crate::Fault;
 use crate::deploy::history::{History, PastDeploy, Value, next_number, own_list};
 use crate::deploy::records;
 use crate::machine::Machine;
-use crate::time::Moment;
 
 /// A command that may change the version of a plugin, and the versions before it.
 pub(crate) struct ChangeByHand {

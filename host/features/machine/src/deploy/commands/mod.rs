@@ -3,6 +3,9 @@
 mod by_hand;
 mod rollback;
 
+use hostd_kernel::data::settings;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::deploy::{Deployment, OUTDATED, Step};
 use hostd_protocol::migration::MigrationChange;
 use hostd_protocol::rollback::ChangeKind;
@@ -11,10 +14,7 @@ use hostd_protocol::{Activated, Command, Outcome, PluginChange, Rejection, Rejec
 
 use super::{changes, changes_key, records, records_key};
 use crate::Fault;
-use crate::data::settings;
 use crate::machine::Machine;
-use crate::sandbox::Event;
-use crate::time::Moment;
 
 impl Machine {
     /// Counts a command that may change an item. Its outcome does not matter, so a dry run of another version counts the same.

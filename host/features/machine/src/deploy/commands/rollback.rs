@@ -2,21 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use hostd_kernel::plugins::catalogue::Catalogue;
+use hostd_kernel::plugins::history as migrations;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::TimeNs;
 use hostd_protocol::cluster_version::{VERSION_CHANGES, VERSION_STEPS};
 use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::rollback::ChangeKind;
 use hostd_protocol::site::Digest;
 
-use crate::Fault;
 use crate::deploy::history::{History, PastDeploy, Values, Waiting, next_number, plugin_of};
 use crate::deploy::records;
 use crate::machine::Machine;
-use crate::plugins::catalogue::Catalogue;
-use crate::plugins::history as migrations;
-use crate::sandbox::Event;
-use crate::sites;
-use crate::time::Moment;
+use crate::{Fault, sites};
 
 impl Machine {
     pub(super) fn values(&self) -> Values<'_> {

@@ -30,9 +30,9 @@ use super::history::{History, Value, own_list};
 use super::{Record, changes, records};
 use crate::Fault;
 use crate::outbox::endpoints;
-use crate::plugins::uploads;
-use crate::sandbox::Plugin;
 use crate::view::View;
+use hostd_kernel::plugins::uploads;
+use hostd_kernel::sandbox::Plugin;
 
 /// A plan while it is made.
 struct Planner<'a> {

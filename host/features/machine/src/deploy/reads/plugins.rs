@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hostd_kernel::data::settings::{self, Stored};
+use hostd_kernel::sandbox::Plugin;
 use hostd_protocol::cluster_version::VERSION_STAGED_SETTINGS;
 use hostd_protocol::deploy::{Action, DeclaredPlugin, Item, Shown, StagedSettings, Step, Version};
 use hostd_protocol::migration::MigrationChange;
@@ -15,8 +17,6 @@ use serde_bytes::ByteBuf;
 use super::Planner;
 use super::access::Rules;
 use crate::Fault;
-use crate::data::settings::{self, Stored};
-use crate::sandbox::Plugin;
 use crate::view::plugins::allows;
 
 /// The steps around the activation of one plugin.

@@ -6,6 +6,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hostd_kernel::data::settings::Stored;
+use hostd_kernel::plugins::uploads;
+use hostd_kernel::sandbox::Plugin;
 use hostd_protocol::deploy::{
     Action, Application, Confirmation, DeclaredPlugin, Deployment, Item, Step,
 };
@@ -16,14 +19,10 @@ use hostd_protocol::{Candidate, Grant, Rejection, RejectionCode, hex};
 use hostd_store::decode;
 
 use super::{DeploysReader, Planner, items_of};
-use crate::Fault;
-use crate::data::settings::Stored;
 use crate::deploy::history::{History, PastDeploy, Value, Values, plugin_of};
 use crate::deploy::{Record, changes, records};
-use crate::plugins::uploads;
-use crate::sandbox::Plugin;
-use crate::sites;
 use crate::view::View;
+use crate::{Fault, sites};
 
 /// The changes of an application after a target, in one view, and what takes them back.
 pub struct Rollback {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hostd_kernel::plugins::catalogue::Installed;
 use hostd_protocol::TimeNs;
 use hostd_protocol::invariants::Checked;
 use hostd_schema::{Invariant, Layout};
@@ -11,7 +12,6 @@ use serde_bytes::ByteBuf;
 
 use super::{Audit, UNKNOWN_MAX};
 use crate::Fault;
-use crate::plugins::catalogue::Installed;
 use crate::view::{Dependencies, View};
 
 /// The most ranges and runs that are remembered. With more, any command makes all runs stale.

@@ -6,6 +6,9 @@ pub use respond::turn_is_over;
 
 use std::collections::BTreeSet;
 
+use hostd_kernel::apply::overlay_is_full;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::VERSION_FIRST_ATTEMPTS;
 use hostd_protocol::outbox::{KEY_LIFETIME_MS, OutboxChange, REQUESTS_MAX, RequestId, Selection};
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, TimeNs};
@@ -14,10 +17,7 @@ use hostd_store::Writes;
 use super::endpoints::{self, Pauses};
 use super::{AttemptTimes, OutboxVersion, Queue, rows};
 use crate::Fault;
-use crate::kernel::overlay_is_full;
 use crate::machine::Machine;
-use crate::sandbox::Event;
-use crate::time::Moment;
 use respond::Handled;
 
 /// Size of the requests after which an operator's command ends. It also ends once its handlers have used the fuel of one

@@ -5,6 +5,11 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::{Run, Work, overlay_is_full};
+use hostd_kernel::observer::Cause;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::state::backoffs::Kind;
+use hostd_kernel::time::Moment;
 use hostd_protocol::cluster_version::{VERSION_BAD_STATUS, VERSION_FIRST_ATTEMPTS};
 use hostd_protocol::operation::OUTBOX;
 use hostd_protocol::outbox::{Delivery, HttpResponse, RequestId, Undelivered};
@@ -13,15 +18,9 @@ use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply};
 use hostd_store::{Table, Writes};
 
 use crate::Fault;
-use crate::kernel::{Run, Work, overlay_is_full};
 use crate::machine::{Called, Machine};
-use crate::observer::Cause;
-use crate::outbox::Queue;
-use crate::outbox::imports;
 use crate::outbox::rows::{self, Failed, Request};
-use crate::sandbox::Event;
-use crate::state::backoffs::Kind;
-use crate::time::Moment;
+use crate::outbox::{Queue, imports};
 
 /// Names handlers of responses in logs, profiles and backoffs. Fixed by the cluster version.
 const RESPONSE: &str = "response";

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use hostd_kernel::sandbox::errors::{out_of_memory, trapped};
+use hostd_kernel::sandbox::host::{Interface, Scope, Store, Task, charge, metered};
+use hostd_kernel::sandbox::types::pack;
 use hostd_protocol::Rejection;
 
 use crate::outbox::pending::{Pending, digest};
 use crate::outbox::rows::Request;
-use crate::sandbox::errors::{out_of_memory, trapped};
-use crate::sandbox::host::{Interface, Scope, Store, Task, charge, metered};
-use crate::sandbox::types::pack;
 
 /// Fuel for each request that a list looks at, beside that for its bytes.
 const REQUEST_FUEL: u64 = 500;

@@ -14,6 +14,9 @@ mod sight;
 
 use std::sync::Arc;
 
+use hostd_kernel::data::tables::{Mode, Scratch, Stop, Tables};
+use hostd_kernel::plugins::catalogue::{Installed, Target};
+use hostd_kernel::sandbox::{InstancePool, Plugin};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Access, Claims, Outcome, Policy, Rejection, RejectionCode, Revision, TimeNs};
 use hostd_schema::{Layout, Ownership, OwnershipAction};
@@ -24,10 +27,7 @@ use super::breach::VISITOR;
 use super::{Breach, BreachKind, Fallback, OwnershipChecks};
 use crate::Fault;
 use crate::access::policy::{self, Action};
-use crate::data::tables::{Mode, Scratch, Stop, Tables};
 use crate::invariants::reads::has_secret_key;
-use crate::plugins::catalogue::{Installed, Target};
-use crate::sandbox::{InstancePool, Plugin};
 use crate::view::{Query, View};
 
 /// The most breaches of one call that have the same [name](Breach::name).

@@ -3,6 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hostd_kernel::data::keyspace::prefetch::KeyPatterns;
+use hostd_kernel::data::tables::indexes::Indexes;
+use hostd_kernel::plugins::catalogue::QUERY_FUEL_TIMES;
+use hostd_kernel::sandbox::output::Level;
+use hostd_kernel::sandbox::{
+    Blueprint, Callee, Caller, CommandTime, CommandUsage, Directory, Event, Generator,
+    InstancePool, Instances, Named, Nesting, Plugin, QueryInstances, Task, UsageMetrics,
+};
 use hostd_protocol::text::shortened;
 use hostd_protocol::{Claims, Outcome, Rejection, Reply};
 use hostd_query::MadeCursor;
@@ -13,15 +21,7 @@ use serde_bytes::ByteBuf;
 use super::{Check, FUEL_TIMES, QUESTIONS_MAX, Row, Rule, Verdict, over_limit};
 use crate::Fault;
 use crate::access::callees::Callees;
-use crate::data::keyspace::prefetch::KeyPatterns;
-use crate::data::tables::indexes::Indexes;
 use crate::ownership::RowAccess;
-use crate::plugins::catalogue::QUERY_FUEL_TIMES;
-use crate::sandbox::output::Level;
-use crate::sandbox::{
-    Blueprint, Callee, Caller, CommandTime, CommandUsage, Directory, Event, Generator,
-    InstancePool, Instances, Named, Nesting, Plugin, QueryInstances, Task, UsageMetrics,
-};
 
 /// The result of a run.
 pub(super) struct Ran {

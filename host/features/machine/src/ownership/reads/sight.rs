@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hostd_schema::{Layout, OwnershipAction::See, TOTALS_TAG, Type};
+use hostd_schema::OwnershipAction::See;
+use hostd_schema::{Layout, TOTALS_TAG, Type};
 use hostd_store::{Key, Span, Value, Writes, prefix_end};
 use serde_bytes::ByteBuf;
 

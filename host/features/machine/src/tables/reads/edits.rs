@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_kernel::data::tables::{Mode, Scratch, Stop, Tables};
+use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
 use hostd_protocol::cause::RejectionCause;
 use hostd_protocol::rows::write::{
     Change, Checked, Counts, DUPLICATE, Expect, Mark, PARTS_MAX, Part, Purpose, ROW_CHANGED,
@@ -16,8 +18,6 @@ use hostd_store::{Key, Layers, Table, Writes};
 use serde::{Deserialize, Serialize};
 
 use crate::Fault;
-use crate::data::tables::{Mode, Scratch, Stop, Tables};
-use crate::plugins::catalogue::{Catalogue, Installed};
 
 /// The most fuel of one write, and that of a row on top of its bytes. Fixed by the cluster version.
 const FUEL_MAX: u64 = 1_000_000_000;

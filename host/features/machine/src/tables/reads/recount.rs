@@ -1,13 +1,13 @@
 //! Computes the totals of all indexes anew from the rows, and looks for orphans: for `hostctl verify`.
 
+use hostd_kernel::data::tables::references::{Check, Progress};
+use hostd_kernel::data::tables::totals;
 use hostd_protocol::database;
 use hostd_schema::{Fields, Layout, Order, TOTALS_TAG, Total};
 use hostd_store::prefix_end;
 
 use super::TablesReader;
 use crate::Fault;
-use crate::data::tables::references::{Check, Progress};
-use crate::data::tables::totals;
 
 /// Gets the number of further rows that were read, and returns whether to go on.
 type OnRows<'a> = &'a dyn Fn(u64) -> bool;

@@ -1,12 +1,12 @@
 //! The rows and bytes of a plugin's tables and indexes.
 
+use hostd_kernel::data::keyspace::databases::Database;
 use hostd_protocol::rows::sizes::TableSize;
 use hostd_protocol::{Rejection, RejectionCode, database};
 use hostd_store::{RangeCount, space_prefix};
 
 use super::TablesReader;
 use crate::Fault;
-use crate::data::keyspace::databases::Database;
 
 impl<'a> TablesReader<'a> {
     /// The sizes that this node knows. It reads no rows.

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::plugins::migrations::in_space;
+use hostd_kernel::time::{Moment, timers};
 use hostd_protocol::timers::{JobCancellation, TIMERS_MAX, job_row, show_id};
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, database};
 use hostd_store::Writes;
 
 use crate::Fault;
 use crate::machine::Machine;
-use crate::plugins::migrations::in_space;
-use crate::time::Moment;
-use crate::time::timers;
 
 impl Machine {
     /// Cancels those of the named jobs that have not ended meanwhile. The reply is how many they were.

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::apply::Run;
+use hostd_kernel::sandbox::Event;
+use hostd_kernel::time::Moment;
+use hostd_kernel::time::timers::Timer;
+use hostd_kernel::time::timers::schedules::{SECOND_NS, Scheduled};
 use hostd_protocol::timers::run_id;
 use hostd_protocol::{Outcome, Rejection, RejectionCode};
 use hostd_schema::{Missed, Zone};
 use serde_bytes::ByteBuf;
 
 use crate::Fault;
-use crate::kernel::Run;
 use crate::machine::{Called, Machine};
-use crate::sandbox::Event;
-use crate::time::Moment;
-use crate::time::timers::Timer;
-use crate::time::timers::schedules::{SECOND_NS, Scheduled};
 
 impl Machine {
     /// Runs a schedule's command, and plans the next run. `timer` gets the id and the due time of what ran.

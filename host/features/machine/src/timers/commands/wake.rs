@@ -1,22 +1,21 @@
 //! Fires due timers, and keeps those whose handlers fail or are missing.
 
+use hostd_kernel::apply::{Run, Work};
+use hostd_kernel::observer::Cause;
+use hostd_kernel::sandbox::{Event, Finished};
+use hostd_kernel::state::backoffs::Kind;
+use hostd_kernel::time::Moment;
+use hostd_kernel::time::timers::failed::Failure;
+use hostd_kernel::time::timers::{self, Runs, Timer};
 use hostd_protocol::cluster_version::{
     VERSION_FAILED_TIMERS, VERSION_TRIGGERS, VERSION_TURNS, VERSION_UNHANDLED_TIMERS,
 };
-use hostd_protocol::timers::job_of;
-use hostd_protocol::timers::parse_run;
+use hostd_protocol::timers::{job_of, parse_run};
 use hostd_protocol::{Outcome, Rejection, RejectionCode, Reply, TimeNs};
 use hostd_store::Writes;
 
 use crate::Fault;
-use crate::kernel::{Run, Work};
 use crate::machine::{Called, Machine};
-use crate::observer::Cause;
-use crate::sandbox::{Event, Finished};
-use crate::state::backoffs::Kind;
-use crate::time::Moment;
-use crate::time::timers::failed::Failure;
-use crate::time::timers::{self, Runs, Timer};
 
 /// Delay of a timer that becomes due while the writes of its plugin wait, or those of a plugin that it calls.
 const TIMER_WAIT_NS: TimeNs = 100_000_000;
@@ -200,7 +199,7 @@ impl Machine {
             let later = moment.now + (NO_SPACE_WAIT_NS << (attempts - 1));
             timers::insert(&mut writes, timer.plugin, &timer.id, later, runs);
         } else {
-            let failure = Failure::new((timer.due, moment.now), attempts, version, rejection);
+            let failure = Failure::new(timer.due, moment.now, attempts, version, rejection);
             timers::insert_failed(&mut writes, timer, &failure, runs.steps);
         }
         self.write(writes, moment.revision)

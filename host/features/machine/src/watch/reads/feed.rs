@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hostd_kernel::data::keyspace::databases::Database;
 use hostd_protocol::cause::FailureCause;
 use hostd_protocol::rows::feed::{FeedPage, FeedPosition, FeedQuery, TableChanges};
 use hostd_protocol::{
@@ -11,7 +12,6 @@ use hostd_schema::{Projection, Schema};
 use hostd_store::Key;
 
 use super::WatchesReader;
-use crate::data::keyspace::databases::Database;
 use crate::view::View;
 use crate::watch::ChangedKeys;
 

@@ -1,7 +1,7 @@
 //! A machine with a disk in memory, to which tests give entries.
 #![allow(dead_code, missing_docs, unreachable_pub)]
 
-#[path = "../../../src/sandbox/meter/tests/compilers.rs"]
+#[path = "../../../../../core/kernel/src/sandbox/meter/tests/compilers.rs"]
 pub mod compilers;
 
 use std::collections::BTreeMap;

@@ -1,8 +1,0 @@
-//! What the state has for each plugin: its key spaces, the tables in them, and its settings.
-//!
-//! Except for `commands` and `imports`, it must not know: how a plugin runs, and which plugins a cluster has.
-
-pub(crate) mod kept;
-pub(crate) mod keyspace;
-pub(crate) mod settings;
-pub(crate) mod tables;
