@@ -260,7 +260,7 @@ fn what_clients_may_take_is_as_the_table_says() {
         |file: &str, name| constant(&format!("host/features/gateway/src/{file}.rs"), name);
     let passwords =
         |file: &str, name| constant(&format!("host/hostd/src/passwords/{file}.rs"), name);
-    let between = |name| constant("host/hostd/src/service/query.rs", name);
+    let between = |name| constant("host/hostd/src/service/core/query.rs", name);
     let exchanges = gateway("quic/stream", "REQUEST_STREAMS_MAX");
     let expected = [
         (
@@ -403,7 +403,7 @@ fn what_clients_may_take_is_as_the_table_says() {
         (
             "long queries",
             vec![
-                constant("host/hostd/src/service/lanes.rs", "LONG_QUERIES_MAX"),
+                constant("host/hostd/src/service/core/lanes.rs", "LONG_QUERIES_MAX"),
                 constant("host/features/machine/src/view/query.rs", "MEDIUM_FUEL") / 1_000_000,
             ],
         ),

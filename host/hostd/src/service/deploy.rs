@@ -10,7 +10,7 @@ use hostd_protocol::{
 };
 use tokio::time::Instant;
 
-use super::query::off_thread;
+use super::core::query::off_thread;
 use super::{Service, failure, unreadable};
 
 /// Size of the steps of a deploy in the log. Components are not among them.

@@ -8,7 +8,7 @@ use hostd_protocol::invariants::AuditStep;
 use hostd_protocol::{CallError, Response};
 
 use super::Service;
-use super::query::{off_thread, query_fault};
+use super::core::query::{off_thread, query_fault};
 use crate::invariants::{advance, begin};
 
 impl Service {

@@ -5,7 +5,7 @@ use hostd_machine::policy::{Action, decide};
 use hostd_protocol::{CallError, Failure, FailureCode, SeenKey};
 use tokio::time::Instant;
 
-use super::query::SLICE;
+use super::core::query::SLICE;
 use super::{Service, TIMEOUT, failure, unreadable};
 
 /// How often timers are fired before watched keys are read. A plugin can set another timer each time.

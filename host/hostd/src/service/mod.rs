@@ -1,33 +1,25 @@
 //! Answers the requests of clients, for all frontends. Begin with `submit`, which every call passes. `requests` has all other
 //! requests, and `frontend` the traits that the gateway calls. It must not know protocols.
 
-mod advice;
 mod changes;
-mod deduplicate;
+mod core;
 mod deploy;
 mod feed;
 mod frontend;
 mod invariants;
 mod key_versions;
-mod lanes;
 mod live;
 mod migrations;
 mod outbox;
 mod passwords;
 mod plugin_logs;
-mod query;
 mod read_snapshots;
 mod requests;
-mod scan;
-mod sessions;
 mod settings;
-mod shedding;
 mod sites;
 mod sizes;
-mod submit;
 mod tables;
 mod timers;
-mod traces;
 mod write_rows;
 mod zones;
 
@@ -43,6 +35,7 @@ use hostd_protocol::{Call, CallError, Command, Failure, FailureCode, Outcome, Re
 use hostd_replica::{MeasureDiskSpace, Replica, WriterMode};
 use tokio::time::{Instant, timeout};
 
+use self::core::{lanes, query, sessions, shedding};
 use self::live::LiveQueries;
 use crate::access::{Logins, check_caller};
 use crate::audit::AuditLog;

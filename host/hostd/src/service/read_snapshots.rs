@@ -14,7 +14,7 @@ use hostd_protocol::rows::read::{IDLE_MAX, Open, ReadRequest, ReadResponse};
 use hostd_protocol::{CallError, FailureCode, TimeNs};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::query::{off_thread, too_many_long_queries};
+use super::core::query::{off_thread, too_many_long_queries};
 use super::{Service, TIMEOUT, failure, unreadable};
 use crate::access::permit;
 

@@ -3,7 +3,7 @@
 use hostd_protocol::settings::{CHANGE_BYTES_MAX, SettingsChange};
 use hostd_protocol::{CallError, Command, FailureCode, Response};
 
-use super::query::off_thread;
+use super::core::query::off_thread;
 use super::{Service, failure, unreadable};
 
 impl Service {

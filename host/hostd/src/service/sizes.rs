@@ -8,8 +8,8 @@ use hostd_protocol::CallError;
 use hostd_protocol::rows::sizes::TableSize;
 use tokio::time::timeout;
 
-use super::lanes::crashed;
-use super::query::off_thread;
+use super::core::lanes::crashed;
+use super::core::query::off_thread;
 use super::{Service, unreadable};
 
 /// How long an answer waits for a count, which then goes on in the background.

@@ -11,7 +11,7 @@ use hostd_protocol::{
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
-use super::query::{off_thread, too_many_long_queries};
+use super::core::query::{off_thread, too_many_long_queries};
 use super::{Service, TIMEOUT, failure, unreadable};
 
 impl Service {

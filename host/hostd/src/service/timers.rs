@@ -3,7 +3,7 @@
 use hostd_protocol::timers::{TIMERS_MAX, TimerQuery};
 use hostd_protocol::{CallError, Command, FailureCode, Response, TimerChange};
 
-use super::query::off_thread;
+use super::core::query::off_thread;
 use super::{Service, failure, unreadable};
 
 impl Service {

@@ -12,9 +12,9 @@ use parking_lot::MutexGuard;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
-use super::super::lanes::{Reader, crashed};
-use super::super::query::SLICE;
-use super::super::submit::{check, may_be_outdated};
+use super::super::core::lanes::{Reader, crashed};
+use super::super::core::query::SLICE;
+use super::super::core::submit::{check, may_be_outdated};
 use super::super::{Read, Service, failure};
 use super::registry::{Id, Registry, Source, Task};
 use super::run::{Identity, QueryKey, Run, RunSender, revision_of};

@@ -6,7 +6,7 @@
 //! | `results` | a write, or the time, invalidates the results that depend on it |
 //! | `registry` | their subscriptions become stale, and their connections are woken |
 //! | `connection` | each connection refreshes its stale subscriptions on one view, and yields the replies that differ |
-//! | `run` | the first subscriber that needs a result runs the query in a [lane](super::lanes); the others take its result |
+//! | `run` | the first subscriber that needs a result runs the query in a [lane](super::core::lanes); the others take its result |
 //! | `throttle` | a connection whose reruns have used much fuel pauses |
 //!
 //! Nothing is pushed to connections, so one that is slow or has an expensive query delays no other. The thread that applies
@@ -34,7 +34,7 @@ use self::connection::Connection;
 use self::registry::{Id, Registry};
 use self::throttle::{Budgets, Throttle};
 use super::Service;
-use super::lanes::rerun_threads;
+use super::core::lanes::rerun_threads;
 use crate::fair_queue::FairQueue;
 use crate::metrics::LiveCounts;
 

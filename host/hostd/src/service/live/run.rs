@@ -8,8 +8,8 @@ use hostd_protocol::{Call, CallError, Claims, Consistency, RejectionCode, Reply,
 use serde_bytes::ByteBuf;
 use tokio::sync::watch;
 
-use super::super::lanes::{History, Lanes, Ran};
-use super::super::query::query_fault;
+use super::super::core::lanes::{History, Lanes, Ran};
+use super::super::core::query::query_fault;
 
 /// A query that has read a clock runs again at each multiple of this time. So all of them share one log entry for it.
 const CLOCK_INTERVAL_NS: TimeNs = 1_000_000_000;

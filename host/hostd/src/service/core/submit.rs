@@ -25,10 +25,10 @@ use tokio::time::{Duration, Instant, sleep};
 use super::deduplicate::{Proposed, have_ids, must_wait};
 use super::query::{Found, Query, SLICE};
 use super::traces::{Place, Spent};
-use super::{Service, TIMEOUT, failure, timeout_of};
 use crate::access::{check_caller, permit_entry};
 use crate::audit;
 use crate::config::DEFAULT_IDENTITY;
+use crate::service::{Service, TIMEOUT, failure, timeout_of};
 
 /// Reads whose rows are fetched ahead. Large replies end a batch early, and the work for the others is lost.
 const PREFETCHED_MAX: usize = 64;
@@ -478,7 +478,7 @@ impl Service {
                 .await?
             {
                 if let Some(sink) = &self.read_sink {
-                    sink(&super::Read {
+                    sink(&crate::service::Read {
                         caller,
                         call: &call.call,
                         outcome: &found.outcome,
@@ -580,7 +580,7 @@ impl Service {
 
 /// Checks all that can be checked without running a call. The machine checks a write again when it applies it, and that
 /// result counts.
-pub(super) fn check(
+pub(crate) fn check(
     view: &View,
     call: &ResolvedCall,
     submission: &Submission<'_>,
@@ -638,7 +638,7 @@ fn check_call(
 }
 
 /// Whether a read may have failed because its plugin or the access rules have changed since it was admitted.
-pub(super) fn may_be_outdated(error: &CallError) -> bool {
+pub(crate) fn may_be_outdated(error: &CallError) -> bool {
     use RejectionCode::{PermissionDenied, ReadOnly, UnknownCommand};
     matches!(error, CallError::Rejected(rejection)
         if matches!(rejection.code, PermissionDenied | ReadOnly | UnknownCommand))

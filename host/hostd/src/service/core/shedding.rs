@@ -14,7 +14,7 @@ const ADVICE: &str = "see `hostctl trace --outcome overloaded`";
 
 /// The requests of this node's clients that were shed. Clones are the same one.
 #[derive(Clone, Default)]
-pub(super) struct Shed(Arc<Mutex<Counts>>);
+pub(crate) struct Shed(Arc<Mutex<Counts>>);
 
 #[derive(Default)]
 struct Counts {
@@ -30,7 +30,7 @@ impl Counts {
 }
 
 impl Shed {
-    pub(super) fn note(&self) {
+    pub(crate) fn note(&self) {
         let mut counts = self.0.lock();
         let before = counts.current().map_or(0, |it| it.0);
         counts.total += 1;
@@ -41,11 +41,11 @@ impl Shed {
         }
     }
 
-    pub(super) fn total(&self) -> u64 {
+    pub(crate) fn total(&self) -> u64 {
         self.0.lock().total
     }
 
-    pub(super) fn warning(&self, node: NodeId) -> Option<Warning> {
+    pub(crate) fn warning(&self, node: NodeId) -> Option<Warning> {
         let (count, last) = self.0.lock().current()?;
         let seconds = last.elapsed().as_secs();
         let message = format!(

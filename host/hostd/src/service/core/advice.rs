@@ -13,12 +13,12 @@ use hostd_protocol::slow_command::PRICE;
 use hostd_protocol::{CallError, FailureCode, Limits, Rejection, RejectionCode};
 use hostd_schema::{ResolvedCall, arguments_bytes};
 
-use super::Service;
 use crate::access::permit;
+use crate::service::Service;
 
 impl Service {
     /// The error of a call, as its client gets it.
-    pub(super) fn with_hint(&self, call: &ResolvedCall, error: CallError) -> CallError {
+    pub(crate) fn with_hint(&self, call: &ResolvedCall, error: CallError) -> CallError {
         let CallError::Rejected(rejection) = error else {
             return error;
         };
@@ -42,7 +42,7 @@ impl Service {
 
     /// Adds the slow command to an error that it may have caused. Only a caller who may see the status learns its name.
     #[cold]
-    pub(super) fn name_slow_command(&self, caller: Option<&Caller>, error: &mut CallError) {
+    pub(crate) fn name_slow_command(&self, caller: Option<&Caller>, error: &mut CallError) {
         use FailureCode::{NoLeader, Overloaded, Timeout};
         if let CallError::Failed(failure) = error
             && matches!(failure.code, NoLeader | Overloaded | Timeout)
@@ -66,7 +66,7 @@ impl Service {
     }
 
     /// The same for a result.
-    pub(super) fn or_slow_command<T>(
+    pub(crate) fn or_slow_command<T>(
         &self,
         caller: Option<&Caller>,
         result: Result<T, impl Into<CallError>>,
@@ -79,7 +79,7 @@ impl Service {
     }
 
     /// The refusal of a change of plugins. `bytes` is the size of the component that is uploaded.
-    pub(super) fn change_with_hint(&self, bytes: Option<u64>, rejection: Rejection) -> Rejection {
+    pub(crate) fn change_with_hint(&self, bytes: Option<u64>, rejection: Rejection) -> Rejection {
         match limit_of(&rejection) {
             Some(limit) => with_limit(rejection, limit, self.views.latest().limits(), None, bytes),
             None => rejection,

@@ -9,26 +9,26 @@ use hostd_protocol::{CallError, FailureCode, RejectionCode, Revision};
 use hostd_schema::ResolvedCall;
 use tokio::time::{Instant, timeout};
 
-use super::Service;
 use crate::audit::traces::{date, is_crash};
+use crate::service::Service;
 
 /// How long the line of a crashed write waits for a follower to apply the write, which tells the place.
 const APPLY_WAIT: Duration = Duration::from_secs(1);
 
 /// What a batch of calls has cost.
 #[derive(Default)]
-pub(super) struct Spent {
-    pub(super) queue: Duration,
-    pub(super) consensus: Duration,
-    pub(super) plugin: Duration,
+pub(crate) struct Spent {
+    pub(crate) queue: Duration,
+    pub(crate) consensus: Duration,
+    pub(crate) plugin: Duration,
     /// Of each call that has run on this node, or else of each that was logged.
-    pub(super) fuel: Vec<u64>,
-    pub(super) place: Place,
+    pub(crate) fuel: Vec<u64>,
+    pub(crate) place: Place,
 }
 
 /// Where the calls of a batch have run.
 #[derive(Clone, Copy, Default)]
-pub(super) enum Place {
+pub(crate) enum Place {
     #[default]
     Nowhere,
     /// On the state at this log index.
@@ -39,7 +39,7 @@ pub(super) enum Place {
 
 impl Service {
     /// Leaves a line for each call of a batch that has failed, or for all if the request was slow.
-    pub(super) fn trace(
+    pub(crate) fn trace(
         &self,
         (caller, request): (&Caller, Option<&Trace>),
         (calls, results): (&[ResolvedCall], &[CallResult]),
@@ -105,7 +105,7 @@ impl Service {
     }
 
     /// Leaves the line of a live query that has failed or crashed.
-    pub(super) fn trace_live(
+    pub(crate) fn trace_live(
         &self,
         trace: &Trace,
         caller: &Caller,
@@ -119,7 +119,7 @@ impl Service {
     }
 
     /// See [`hostd_gateway::Service::trace_failure`].
-    pub(super) fn trace_failure(
+    pub(crate) fn trace_failure(
         &self,
         trace: &Trace,
         caller: &Caller,

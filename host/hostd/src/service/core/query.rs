@@ -17,11 +17,11 @@ use hostd_schema::JsonForm;
 use tokio::time::{Duration, Instant};
 
 use super::lanes::{self, Lanes, Ran, crashed};
-use super::{failure, unreadable};
 use crate::fair_queue::{Shedding, has_one_thread};
+use crate::service::{failure, unreadable};
 
 /// How long reads run before other tasks get the thread.
-pub(super) const SLICE: Duration = Duration::from_micros(500);
+pub(crate) const SLICE: Duration = Duration::from_micros(500);
 
 /// Memory for the replies to the reads of one pipeline.
 const REPLIES_BYTES_MAX: usize = 64 << 20;
@@ -34,7 +34,7 @@ const REPLIES_BYTES_MIN: usize = 64 << 10;
 const FROM: ClientKey = ClientKey::Network(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
 
 /// A read to run.
-pub(super) struct Query<'a> {
+pub(crate) struct Query<'a> {
     principal: &'a str,
     claims: Option<&'a Claims>,
     /// Clients take turns with long queries.
@@ -42,14 +42,14 @@ pub(super) struct Query<'a> {
     call: &'a Call,
     deadline: Instant,
     /// As [`hostd_gateway::Submission::json_form`].
-    pub(super) json_form: Option<JsonForm>,
-    pub(super) can_be_shed: bool,
+    pub(crate) json_form: Option<JsonForm>,
+    pub(crate) can_be_shed: bool,
     /// Tells of its client's connection.
-    pub(super) submission: Option<&'a Submission<'a>>,
+    pub(crate) submission: Option<&'a Submission<'a>>,
 }
 
 impl<'a> Query<'a> {
-    pub(super) fn of(caller: &'a Caller, call: &'a Call, deadline: Instant) -> Self {
+    pub(crate) fn of(caller: &'a Caller, call: &'a Call, deadline: Instant) -> Self {
         Self {
             principal: &caller.identity,
             claims: caller.claims.as_deref(),
@@ -63,7 +63,7 @@ impl<'a> Query<'a> {
     }
 
     /// Runs it on a view; `None` when the outcome depends on time that is not logged yet. `queued` gets the time that it waits.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &self,
         (time, view): (QueryTime, impl Fn() -> Arc<View>),
         lanes: &Lanes,
@@ -103,7 +103,7 @@ impl<'a> Query<'a> {
 }
 
 /// Runs a long query on a thread that serves no clients.
-pub(super) async fn off_thread<T: Send + 'static>(
+pub(crate) async fn off_thread<T: Send + 'static>(
     run: impl FnOnce() -> Result<T, CallError> + Send + 'static,
 ) -> Result<T, CallError> {
     if has_one_thread() {
@@ -114,12 +114,12 @@ pub(super) async fn off_thread<T: Send + 'static>(
 }
 
 /// The result of a query.
-pub(super) struct Found {
-    pub(super) outcome: Outcome,
-    pub(super) fuel: u64,
-    pub(super) is_json: bool,
+pub(crate) struct Found {
+    pub(crate) outcome: Outcome,
+    pub(crate) fuel: u64,
+    pub(crate) is_json: bool,
     /// Log index of the last entry that the query saw.
-    pub(super) revision: u64,
+    pub(crate) revision: u64,
 }
 
 impl Ran for Option<Found> {
@@ -159,7 +159,7 @@ fn run_query(
     }))
 }
 
-pub(super) fn query_fault(fault: Fault) -> CallError {
+pub(crate) fn query_fault(fault: Fault) -> CallError {
     match fault {
         Fault::Instances(_) => {
             tracing::warn!(%fault, "a query failed");
@@ -171,7 +171,7 @@ pub(super) fn query_fault(fault: Fault) -> CallError {
 }
 
 /// Answers the reads between the writes of pipelines. The leader does this for the clients of all nodes.
-pub(super) fn pipelined_reader(lanes: Lanes, all_bytes_max: usize) -> Reader {
+pub(crate) fn pipelined_reader(lanes: Lanes, all_bytes_max: usize) -> Reader {
     let all = Arc::<AtomicUsize>::default();
     Arc::new(move |reads, deadline| {
         let lanes = lanes.clone();
@@ -301,6 +301,6 @@ fn call_of(command: Command) -> Option<(Principal, Call)> {
     Some((principal, call))
 }
 
-pub(super) fn too_many_long_queries() -> CallError {
+pub(crate) fn too_many_long_queries() -> CallError {
     Failure::from(Unavailable::LongQueries).into()
 }

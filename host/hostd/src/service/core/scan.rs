@@ -10,7 +10,7 @@ use hostd_schema::{ResolvedCall, ScanFallback, ScanItems};
 use tokio::time::Instant;
 
 use super::query::Query;
-use super::{Service, TIMEOUT_MAX, failure};
+use crate::service::{Service, TIMEOUT_MAX, failure};
 
 /// Elements of a step. It is halved while their reply is too large.
 const COUNT_MAX: u32 = 16_384;

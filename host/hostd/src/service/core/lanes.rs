@@ -42,20 +42,20 @@ const CORES_PER_RERUN: usize = 4;
 
 /// The lanes of a node's reads. Clones are the same.
 #[derive(Clone)]
-pub(super) struct Lanes {
+pub(crate) struct Lanes {
     short: FairPool,
     medium: FairPool,
     /// Takes the place of those two for the reruns of live queries.
     reruns: FairPool,
     /// Also for SQL and exports.
-    pub(super) long: FairQueue,
+    pub(crate) long: FairQueue,
     /// The short reads that are not tiny, and wait or run.
     short_reads: Arc<AtomicUsize>,
     histories: Arc<[History]>,
 }
 
 /// The result of a run.
-pub(super) trait Ran: Send + 'static {
+pub(crate) trait Ran: Send + 'static {
     /// The fuel that it has used, and whether that was enough; `None` if the plugin's run says nothing about its command.
     fn fuel(&self) -> Option<(u64, bool)>;
 
@@ -64,17 +64,17 @@ pub(super) trait Ran: Send + 'static {
 }
 
 /// Who waits for a read.
-pub(super) struct Reader {
-    pub(super) client: ClientKey,
-    pub(super) shedding: Shedding,
-    pub(super) deadline: Option<Instant>,
-    pub(super) is_rerun: bool,
+pub(crate) struct Reader {
+    pub(crate) client: ClientKey,
+    pub(crate) shedding: Shedding,
+    pub(crate) deadline: Option<Instant>,
+    pub(crate) is_rerun: bool,
     /// As [`hostd_gateway::Submission::permit`].
-    pub(super) permit: Option<Arc<ConnectionPermit>>,
+    pub(crate) permit: Option<Arc<ConnectionPermit>>,
 }
 
 impl Lanes {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             short: FairPool::new(cores(), Threads::Reads),
             medium: FairPool::new(cores(), Threads::Reads),
@@ -85,7 +85,7 @@ impl Lanes {
         }
     }
 
-    pub(super) fn history(&self, plugin: Option<&str>, command: &str) -> &History {
+    pub(crate) fn history(&self, plugin: Option<&str>, command: &str) -> &History {
         let plugin = plugin.unwrap_or_default();
         let add = |hash: usize, byte| hash.wrapping_mul(257) ^ usize::from(byte);
         let hash = plugin.bytes().chain(command.bytes()).fold(0, add);
@@ -93,7 +93,7 @@ impl Lanes {
     }
 
     /// Runs a read. `job` makes one run, and `queued` gets the time that each has waited.
-    pub(super) async fn run<T: Ran, J: FnOnce(Budget) -> Result<T, CallError> + Send + 'static>(
+    pub(crate) async fn run<T: Ran, J: FnOnce(Budget) -> Result<T, CallError> + Send + 'static>(
         &self,
         (reader, history, arguments): (&Reader, &History, &[ByteBuf]),
         job: impl Fn() -> J,
@@ -181,7 +181,7 @@ fn cores() -> usize {
 }
 
 /// The threads that rerun live queries.
-pub(super) fn rerun_threads() -> usize {
+pub(crate) fn rerun_threads() -> usize {
     // A simulated run is the same on every computer.
     if has_one_thread() {
         1
@@ -190,7 +190,7 @@ pub(super) fn rerun_threads() -> usize {
     }
 }
 
-pub(super) fn crashed() -> CallError {
+pub(crate) fn crashed() -> CallError {
     Failure::new(FailureCode::Fault, "the thread of the query has crashed").into()
 }
 
@@ -216,7 +216,7 @@ impl Drop for Counted<'_> {
 
 /// What the recent runs of a command have needed. Threads can overwrite each other's notes, which costs at most a wrong guess.
 #[derive(Default)]
-pub(super) struct History {
+pub(crate) struct History {
     /// The most fuel of those that have fitted the medium lane.
     expected: AtomicU64,
     /// How many more long runs it takes to be `is_long`. One large export must not send a command's pages to the long lane.
@@ -235,7 +235,7 @@ impl History {
     }
 
     /// Notes a run, and returns whether its budget was enough. If not, the next calls begin in the next lane.
-    pub(super) fn is_final(&self, ran: &impl Ran) -> bool {
+    pub(crate) fn is_final(&self, ran: &impl Ran) -> bool {
         ran.fuel().is_none_or(|(fuel, was_enough)| {
             self.note(fuel, was_enough);
             was_enough
@@ -243,12 +243,12 @@ impl History {
     }
 
     /// Whether its calls cost no more than a change of thread, or than shedding them.
-    pub(super) fn is_tiny(&self) -> bool {
+    pub(crate) fn is_tiny(&self) -> bool {
         self.expected.load(Relaxed) <= TINY_FUEL && !self.is_long.load(Relaxed)
     }
 
     /// The budget with which a call begins. The short one leaves room for a larger run.
-    pub(super) fn budget(&self) -> Budget {
+    pub(crate) fn budget(&self) -> Budget {
         if self.is_long.load(Relaxed) {
             Budget::Full
         } else if self.expected.load(Relaxed) > Budget::SHORT_FUEL / 4 * 3 {

@@ -17,8 +17,8 @@ use hostd_protocol::{
 use hostd_replica::Writer;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::Service;
 use super::sessions::Session;
+use crate::service::Service;
 
 /// How long probes are repeated for an attempt of a blocking command, and the pause between them. Its client waits anyway,
 /// and what the attempt has taken would be lost otherwise.
