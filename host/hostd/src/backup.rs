@@ -121,7 +121,7 @@ pub(crate) fn log(backup: &Backup) {
 /// Refuses an archive in the node's directory `own`. Returns the mounts that the archive needs.
 fn check_directory(archive: &Path, own: &Path, data: &Path) -> Result<Vec<Mount>, ConfigError> {
     let own = resolved(own);
-    let place = Place::of(archive, &own);
+    let place = ArchiveDirectory::of(archive, &own);
     if place.path.starts_with(&own) {
         let detail = format!(
             "{} is inside this node's directory {}, and would be lost with it; name a place on another disk",
@@ -173,7 +173,7 @@ fn mount_points(fstab: &str) -> Vec<PathBuf> {
 
 /// Where an archive's directory is, or will be.
 #[derive(Default)]
-struct Place {
+struct ArchiveDirectory {
     /// Without links.
     path: PathBuf,
     /// The mount point of its file system.
@@ -182,7 +182,7 @@ struct Place {
     is_beside: bool,
 }
 
-impl Place {
+impl ArchiveDirectory {
     /// Has only the given path if the file system does not answer.
     fn of(archive: &Path, own: &Path) -> Self {
         let (given, own) = (archive.to_owned(), own.to_owned());

@@ -4,7 +4,7 @@ use clap::Args;
 use hostd_replica::CONFIRMED_FILE;
 
 use crate::data_dir::of_node;
-use crate::recover_cluster::{NodePlace, RecoverClusterError, find_node, say};
+use crate::recover_cluster::{NodeDirectory, RecoverClusterError, find_node, say};
 
 /// Confirm that a node has moved to a new address, and is no copy
 #[derive(Debug, Args)]
@@ -16,7 +16,7 @@ Confirm only if the node never starts again at its old place: two disks that act
 from a copy, use `hostctl backup clone`.")]
 pub struct ConfirmMoveOptions {
     #[command(flatten)]
-    place: NodePlace,
+    place: NodeDirectory,
 }
 
 /// Leaves the confirmation in the node's directory.

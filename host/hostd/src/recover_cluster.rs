@@ -34,7 +34,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where the data of a node are.
 #[derive(Debug, Args)]
-pub(crate) struct NodePlace {
+pub(crate) struct NodeDirectory {
     /// This node's number; needed if DIR has the data of several nodes
     #[arg(short, long, value_name = "N", env = "HOSTD_NODE_ID")]
     node_id: Option<NodeId>,
@@ -68,7 +68,7 @@ is renamed, never deleted.
 If the cluster's continuous backup has writes that this node lacks, the command refuses, and says how to restore them.")]
 pub struct RecoverClusterOptions {
     #[command(flatten)]
-    place: NodePlace,
+    place: NodeDirectory,
 
     /// The cluster's archive, to compare the log with [default: where the node last backed up to]
     #[arg(
@@ -175,13 +175,13 @@ pub async fn run(options: RecoverClusterOptions) -> Result<(), RecoverClusterErr
 }
 
 /// Locks the directory of a stopped node: the given one, or the only one.
-pub(crate) fn open_node(place: &NodePlace) -> Result<(NodeId, DataDir), RecoverClusterError> {
+pub(crate) fn open_node(place: &NodeDirectory) -> Result<(NodeId, DataDir), RecoverClusterError> {
     let node = find_node(place)?;
     Ok((node, DataDir::open(&place.data, node)?))
 }
 
 /// The given node, or the only one, if it has data.
-pub(crate) fn find_node(place: &NodePlace) -> Result<NodeId, RecoverClusterError> {
+pub(crate) fn find_node(place: &NodeDirectory) -> Result<NodeId, RecoverClusterError> {
     let data = &place.data;
     let node = place.node_id.map_or_else(|| only_node(data), Ok)?;
     if !of_node(data, node).join(LOG_FILE).exists() {

@@ -16,7 +16,7 @@ use hostd_protocol::Revision;
 
 use crate::data_dir::{DataDir, compiled};
 use crate::recover_cluster::RecoverClusterError::{self, Refused, Usage};
-use crate::recover_cluster::{NodePlace, confirm, list, open_node, say};
+use crate::recover_cluster::{NodeDirectory, confirm, list, open_node, say};
 use crate::start_error::StartError;
 
 /// Later commands that are listed without `--all`.
@@ -34,7 +34,7 @@ Use this only if all nodes stop at the same entry. If the other nodes work, star
 The old directory is renamed, never deleted. Instead of a skip, --snapshot saves the state before the command for a new cluster.")]
 pub struct RecoverEntryOptions {
     #[command(flatten)]
-    place: NodePlace,
+    place: NodeDirectory,
 
     /// Have the command with this revision rejected, such as 812-3. It must fail on this node
     #[arg(long, value_name = "REVISION", conflicts_with = "snapshot")]
