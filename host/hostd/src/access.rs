@@ -74,11 +74,6 @@ impl Logins {
         served.then(|| DEFAULT_IDENTITY.into())
     }
 
-    /// Whether the identity `default` is only for clients with the password of `--auth`.
-    pub(crate) fn needs_password(&self) -> bool {
-        self.auth.is_some()
-    }
-
     /// The client that has this password or token.
     pub(crate) fn authenticate(
         &self,
@@ -174,8 +169,12 @@ pub(crate) fn permit(policy: &Policy, identity: &str, right: Right) -> Result<()
 }
 
 /// Checks that a client may use the cluster at all.
-pub(crate) fn permit_entry(policy: &Policy, identity: &str) -> Result<(), Failure> {
-    permit_action(policy, identity, Action::Enter)
+pub(crate) fn permit_entry(policy: &Policy, caller: &Caller) -> Result<(), Failure> {
+    // The refusal of a delivery's command names the rule that it needs.
+    if matches!(caller.credential, Some(Credential::Signature(..))) {
+        return Ok(());
+    }
+    permit_action(policy, &caller.identity, Action::Enter)
 }
 
 fn permit_action(policy: &Policy, identity: &str, action: Action<'_>) -> Result<(), Failure> {

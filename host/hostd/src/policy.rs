@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::config::{ConfigError, DEFAULT_IDENTITY};
 use crate::retry::{ATTEMPT, PAUSE, until_done};
-use crate::service::{Service, Serving};
+use crate::service::{Core, Serving, changes::change_policy};
 
 /// How long a private copy may take to elect itself, and to log a change.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_mins(1);
@@ -37,7 +37,7 @@ pub(crate) const LAST_FILE: &str = "policy.last";
 /// The cluster refuses the rules of the file.
 #[hostd_planted::site("open-unguarded")]
 pub(crate) async fn bootstrap(
-    service: &Service,
+    core: &Core,
     rules: &[Rule],
     starts_cluster: bool,
 ) -> Result<(), ConfigError> {
@@ -45,8 +45,8 @@ pub(crate) async fn bootstrap(
         tracing::warn!("--policy: {warning}");
     }
     let mut told = None;
-    while !rules.is_empty() && !service.has_rules() {
-        match step(service, rules, starts_cluster).await {
+    while !rules.is_empty() && !core.has_rules() {
+        match step(core, rules, starts_cluster).await {
             Ok(()) => continue,
             Err(Problem::Rules(reason)) => return Err(ConfigError::flag("--policy", reason)),
             Err(Problem::ForNow(failure)) => {
@@ -56,7 +56,7 @@ pub(crate) async fn bootstrap(
                 told = Some(failure);
             }
             Err(Problem::NotNew) => {
-                if service.serve(Serving::WhoMakesRules) {
+                if core.gate.serve(Serving::WhoMakesRules) {
                     tracing::warn!(
                         "--policy: this cluster is not new and has no access rules, so this node serves no clients. Make the \
                          rules with `hostctl policy allow --file FILE`"
@@ -72,7 +72,7 @@ pub(crate) async fn bootstrap(
 /// Applies the changes of the file since this node's last start, whose rules are in `last_file`. So a node with an unchanged
 /// file undoes nothing that `hostctl`, a deploy or another node has done.
 pub(crate) async fn apply_changes(
-    (service, replica): (&Service, &Replica),
+    core: &Core,
     rules: &[Rule],
     last_file: &Path,
 ) -> Result<(), ConfigError> {
@@ -94,8 +94,8 @@ pub(crate) async fn apply_changes(
         return Ok(());
     }
     if !last.is_empty() {
-        service.serve(Serving::Nobody);
-        let attempt = || change((service, replica), &last, &now);
+        core.gate.serve(Serving::Nobody);
+        let attempt = || change(core, &last, &now);
         until_done("the changes of --policy", attempt)
             .await
             .map_err(|rejection| {
@@ -108,15 +108,11 @@ pub(crate) async fn apply_changes(
 }
 
 /// Adds the rules that are new in the file, and revokes those that it has lost, unless an application declares them.
-async fn change(
-    (service, replica): (&Service, &Replica),
-    last: &BTreeSet<Rule>,
-    now: &BTreeSet<Rule>,
-) -> Result<(), CallError> {
+async fn change(core: &Core, last: &BTreeSet<Rule>, now: &BTreeSet<Rule>) -> Result<(), CallError> {
     let deadline = Instant::now() + ATTEMPT;
     for allows in [true, false] {
-        replica.read_barrier(deadline).await?;
-        let view = replica.views().latest();
+        core.replica.read_barrier(deadline).await?;
+        let view = core.views.latest();
         let (policy, declared) = (view.policy(), view.deploys().declared());
         let declared = declared.map_err(|it| Failure::new(FailureCode::Fault, it.to_string()))?;
         let added = now.difference(last).filter(|it| !policy.has(it));
@@ -137,10 +133,7 @@ async fn change(
             } else {
                 PolicyChange::Revoke(rules)
             };
-            match service
-                .change_policy(&admin.identity, change, deadline)
-                .await
-            {
+            match change_policy(core, &admin.identity, change, deadline).await {
                 // Another node was faster.
                 Err(error) if error.code() == "not_found" => {}
                 Err(error) => return Err(error),
@@ -221,10 +214,12 @@ enum Problem {
 }
 
 /// Gives a new cluster its rules, if it has none.
-async fn step(service: &Service, rules: &[Rule], starts_cluster: bool) -> Result<(), Problem> {
+async fn step(core: &Core, rules: &[Rule], starts_cluster: bool) -> Result<(), Problem> {
     let deadline = Instant::now() + ATTEMPT;
-    let is_new = service.is_new(deadline).await.map_err(Problem::ForNow)?;
-    if service.has_rules() {
+    let caught_up = core.replica.read_barrier(deadline).await;
+    caught_up.map_err(Problem::ForNow)?;
+    let is_new = core.views.latest().plugins().list().is_empty();
+    if core.has_rules() {
         return Ok(());
     }
     if !is_new || !starts_cluster {
@@ -232,7 +227,7 @@ async fn step(service: &Service, rules: &[Rule], starts_cluster: bool) -> Result
     }
     let change = PolicyChange::Allow(rules.to_vec());
     // No client can have the empty name, so no rule can give it rights.
-    match service.change_policy("", change, deadline).await {
+    match change_policy(core, "", change, deadline).await {
         Ok(_) => {
             tracing::info!(rules = rules.len(), "the cluster has the rules of --policy");
             Ok(())

@@ -31,7 +31,7 @@ pub trait Service: Catalogue + Authenticator + Clone + Send + Sync + 'static {
     /// none after it. A call whose plugin has changed meanwhile is resolved again. Writes that all have request ids are
     /// independent: one that must wait, as for a migration, may run after later ones, or end early with `timeout`.
     ///
-    /// A node does this in `service/submit` of the crate `hostd`. The default is for services without a log, as in tests: it
+    /// A node does this in `service/calls` of the crate `hostd`. The default is for services without a log, as in tests: it
     /// [handles](Service::handle) each call as a request.
     fn submit(
         &self,

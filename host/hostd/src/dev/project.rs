@@ -216,7 +216,7 @@ async fn plan_and_apply(
             application: application.clone(),
             confirmation,
         };
-        node.service.deploy(ADMIN, request, deadline)
+        crate::service::deploy::deploy(&node.service.core, ADMIN, request, deadline)
     };
     let Response::Plan(plan) = ask(None).await? else {
         unreachable!("a request without a confirmation is answered with a plan")

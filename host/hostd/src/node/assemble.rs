@@ -17,7 +17,7 @@ use crate::environment::Environment;
 use crate::memory::Budget;
 use crate::plugins::PluginFile;
 use crate::readiness::Readiness;
-use crate::service::{ReadSink, RefusalSink, Service, Serving};
+use crate::service::{Core, ReadSink, RefusalSink, Service, Serving};
 use crate::start_error::StartError;
 use crate::starting::Progress;
 use crate::{backup, issuers, plugins, policy, readiness, replication};
@@ -163,22 +163,19 @@ impl Parts {
             proxies: config.web.proxies(),
             sites: config.web.sites.clone(),
         };
-        let mut service = Service::new(
-            replica.clone(),
+        let mut core = Core::new(replica.clone(), config, self.audit);
+        (core.read_sink, core.refusal_sink) = (extras.reads.clone(), extras.refusals);
+        if extras.is_copy {
+            core.gate.serve(Serving::Nobody);
+        }
+        let service = Service::new(
+            core,
             config,
-            self.audit,
             self.credentials,
             self.room,
             outbox.outbox(),
             &self.mode,
         );
-        if let Some(sink) = extras.reads.clone() {
-            service = service.with_read_sink(sink);
-        }
-        service.refusal_sink = extras.refusals;
-        if extras.is_copy {
-            service.serve(Serving::Nobody);
-        }
         let (endpoint, peers) = (self.listeners.quic.clone(), replica.clone());
         let peers = Arc::new(move |id, connection| peers.accept_peer(id, connection));
         Node {
@@ -204,8 +201,8 @@ impl Node {
     /// Waits until a held node knows that its directory may serve.
     async fn until_released(&self, config: &NodeConfig, is_copy: bool) -> Result<(), StartError> {
         // An admin can list the writes of a node that waits.
-        if self.service.has_rules() && !is_copy {
-            self.service.serve(Serving::Everybody);
+        if self.service.core.has_rules() && !is_copy {
+            self.service.core.gate.serve(Serving::Everybody);
         }
         replication::examine(config, &self.replica, None).await
     }
@@ -222,10 +219,11 @@ impl Node {
             config,
             replica,
             self.address,
-            (extras.backup.as_ref(), &service.readiness),
+            (extras.backup.as_ref(), &service.monitoring.readiness),
         )
         .await?;
         service
+            .monitoring
             .readiness
             .wait_for("this node is waiting for a majority, or installing its plugins");
         let cluster = replica.bootstrapped().await;
@@ -235,10 +233,10 @@ impl Node {
             })?;
         }
         issuers::record(replica, &config.access).await?;
-        service.end_users.set_admitted(true);
-        policy::bootstrap(service, &config.access.policy, starts_cluster).await?;
+        service.authentication.end_users.set_admitted(true);
+        policy::bootstrap(&service.core, &config.access.policy, starts_cluster).await?;
         if let Some(last) = &extras.last_policy {
-            policy::apply_changes((service, replica), &config.access.policy, last).await?;
+            policy::apply_changes(&service.core, &config.access.policy, last).await?;
         }
         let view = replica.views().latest();
         // A plugin that was removed is not installed again.
@@ -256,20 +254,25 @@ impl Node {
                 )
             })?;
         drop(view);
-        service.serve(Serving::Everybody);
+        service.core.gate.serve(Serving::Everybody);
         let names = files.iter().map(|file| file.name().to_owned()).collect();
         plugins::install(replica, files).await;
-        service.plugin_files.get_or_init(|| names);
+        service.core.gate.plugin_files.get_or_init(|| names);
         Ok(cluster)
     }
 
     async fn start_tasks(&mut self, config: &NodeConfig, mode: WriterMode) {
         let (tasks, replica, service) = (&mut self.tasks, &self.replica, &self.service);
         let has_origin = config.web.site_listen.is_some() || !config.web.sites.hosts.is_empty();
-        tasks.spawn(service.clone().sweep_sites(has_origin));
+        tasks.spawn(
+            service
+                .sites
+                .clone()
+                .sweep(Arc::clone(&service.core), has_origin),
+        );
         if !config.access.all_jwt_providers().is_empty() {
             let (replica, access) = (replica.clone(), config.access.clone());
-            let end_users = service.end_users.clone();
+            let end_users = service.authentication.end_users.clone();
             tasks.spawn(async move {
                 // To stop instead could take the cluster's majority.
                 if let Err(error) = issuers::record_after_upgrade(&replica, &access).await {
@@ -283,17 +286,23 @@ impl Node {
             tasks.spawn(finish_start(
                 config.clone(),
                 replica.clone(),
-                service.readiness.clone(),
+                service.monitoring.readiness.clone(),
             ));
             // A program that embeds a single node may probe it at once.
             if replica.is_leader() {
-                drop(timeout(SERVING_LOOK, service.readiness.until_finished(|_| {})).await);
+                drop(
+                    timeout(
+                        SERVING_LOOK,
+                        service.monitoring.readiness.until_finished(|_| {}),
+                    )
+                    .await,
+                );
             }
         } else {
-            service.readiness.finish();
+            service.monitoring.readiness.finish();
         }
         if let Some(period) = config.plugins.audit_every {
-            let regular = service.regular_audits.clone();
+            let regular = service.monitoring.regular_audits.clone();
             tasks.spawn(regular.run(replica.clone(), mode, period));
         }
     }

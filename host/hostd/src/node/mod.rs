@@ -10,7 +10,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hostd_gateway::{Authenticator as _, Caller, Catalogue as _, Gateway, Submission};
+use hostd_gateway::{
+    Authenticator as _, Caller, Catalogue as _, Gateway, Service as _, Submission,
+};
 use hostd_outbox::Dispatcher;
 use hostd_protocol::migration::{MigrationChange, UpgradeOptions};
 use hostd_protocol::{
@@ -28,7 +30,7 @@ use crate::config::NodeConfig;
 use crate::data_dir::DataDir;
 use crate::recover;
 use crate::reload::Reload;
-use crate::service::Service;
+use crate::service::{Service, changes, migrations};
 
 /// How long a node that stops waits for its checkpoint.
 const STOP_CHECKPOINT: Duration = Duration::from_secs(2);
@@ -161,13 +163,12 @@ impl Node {
                 offset: (number * UPLOAD_CHUNK_BYTES) as u64,
                 bytes: piece.to_vec(),
             };
-            self.service
-                .change_plugins(principal, change, deadline())
-                .await?;
+            changes::change_plugins(&self.service.core, principal, change, deadline()).await?;
         }
         loop {
             let change = MigrationChange::activate(digest, true, options);
-            let changed = self.service.change_migration(principal, change, deadline());
+            let changed =
+                migrations::change_migration(&self.service.core, principal, change, deadline());
             match changed.await {
                 Err(error) if error.is_still_compiling() => compiling(),
                 result => return result,
@@ -179,7 +180,11 @@ impl Node {
     /// acknowledged before. A node that is meant to vote also waits until it does. `waiting` is told the reason whenever that
     /// changes.
     pub async fn until_serving(&self, mut waiting: impl FnMut(&str)) {
-        self.service.readiness.until_finished(&mut waiting).await;
+        self.service
+            .monitoring
+            .readiness
+            .until_finished(&mut waiting)
+            .await;
         let mut told = String::new();
         loop {
             let deadline = Instant::now() + SERVING_LOOK;
@@ -196,7 +201,7 @@ impl Node {
 
     /// Whether this node has finished its start, as `/readyz` requires: it has caught up, and votes if it is meant to.
     pub fn has_started(&self) -> bool {
-        self.service.readiness.problem().is_none()
+        self.service.monitoring.readiness.problem().is_none()
     }
 
     /// Logs it if RESP and HTTP are closed. Call it after [`Node::until_serving`], when the node knows the access rules.
@@ -241,7 +246,7 @@ impl Node {
         self.replica.hand_over(STOP_GRACE).await;
         self.gateway.shutdown(STOP_GRACE).await;
         self.replica.archive_before_stop(STOP_BACKUP).await;
-        self.service.audit.report_omitted();
+        self.service.core.audit.report_omitted();
         self.replica.shutdown().await;
         if let Some(data) = self.data.as_ref().filter(|_| self.has_peers) {
             recover::note_stop(data);

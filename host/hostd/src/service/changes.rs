@@ -6,183 +6,171 @@ use hostd_protocol::{
 };
 use tokio::time::Instant;
 
-use super::{Service, TIMEOUT, failure, unreadable};
+use super::core::advice::change_with_hint;
+use super::core::{Core, TIMEOUT, failure, unreadable};
 use crate::config::DEFAULT_IDENTITY;
 
-impl Service {
-    /// Changes plugins. The nodes compile a version before it is activated; until then the error is
-    /// [`StillCompiling`](hostd_protocol::cause::FailureCause::StillCompiling).
-    pub(crate) async fn change_plugins(
-        &self,
-        principal: &str,
-        mut change: PluginChange,
-        deadline: Instant,
-    ) -> Result<Reply, CallError> {
-        if let PluginChange::Upload { digest, bytes, .. } = &mut change
-            && self
+/// Changes plugins. The nodes compile a version before it is activated; until then the error is
+/// [`StillCompiling`](hostd_protocol::cause::FailureCause::StillCompiling).
+pub(crate) async fn change_plugins(
+    core: &Core,
+    principal: &str,
+    mut change: PluginChange,
+    deadline: Instant,
+) -> Result<Reply, CallError> {
+    if let PluginChange::Upload { digest, bytes, .. } = &mut change
+        && core
+            .views
+            .latest()
+            .has_too_many_uploads(digest)
+            .unwrap_or(false)
+    {
+        // The log decides whether another upload can begin. One byte is enough to ask, and the answer says how many were
+        // taken. Whole pieces that are refused would fill the log of every node.
+        bytes.truncate(1);
+    }
+    if let PluginChange::Activate { digest, .. } = &change {
+        prepare(core, principal, *digest, deadline).await?;
+        check_reach(core, *digest).await?;
+    }
+    let bytes = match &change {
+        PluginChange::Upload { total, .. } => Some(*total),
+        _ => None,
+    };
+    if bytes.is_none() {
+        // Logged before it is proposed, so that the log has it even if this node ends meanwhile.
+        tracing::info!(principal, ?change, "plugin change asked for");
+    }
+    let command = Command::Plugin {
+        principal: principal.to_owned(),
+        change,
+    };
+    let outcome = core.replica.write(command, deadline).await?;
+    Ok(outcome.map_err(|refused| change_with_hint(&core.views, bytes, refused))?)
+}
+
+/// Refuses to install the plugin `secrets` beside rules that were made for other plugins, and would open it.
+pub(super) async fn check_reach(core: &Core, digest: [u8; 32]) -> Result<(), CallError> {
+    if core.has_rules() {
+        let plugin = core.replica.compiled_plugin(digest).await?;
+        let view = core.views.latest();
+        view.check_reach(view.policy().lines(), &[plugin.schema().as_ref()])
+            .map_err(too_wide)?;
+    }
+    Ok(())
+}
+
+/// Lets all nodes compile a version that was uploaded or is kept.
+pub(super) async fn prepare(
+    core: &Core,
+    principal: &str,
+    digest: [u8; 32],
+    deadline: Instant,
+) -> Result<(), CallError> {
+    match core.replica.prepare(digest, deadline).await {
+        Err(failure) if failure.code == FailureCode::InvalidArgument => {
+            discard(core, principal, digest, deadline).await;
+            // A rejection, so that clients do not try again: the upload is gone.
+            Err(Rejection::new(RejectionCode::InvalidArgument, failure.message).into())
+        }
+        prepared => Ok(prepared?),
+    }
+}
+
+/// Discards an upload that is not a plugin. If this fails, it takes one of the places for uploads until it is too old.
+async fn discard(core: &Core, principal: &str, digest: [u8; 32], deadline: Instant) {
+    let command = Command::Plugin {
+        principal: principal.to_owned(),
+        change: PluginChange::Discard { digest },
+    };
+    if let Err(failure) = core.replica.write(command, deadline).await {
+        tracing::debug!(%failure, "an upload that is not a plugin could not be discarded");
+    }
+}
+
+/// Changes the access rules.
+pub(crate) async fn change_policy(
+    core: &Core,
+    principal: &str,
+    change: PolicyChange,
+    deadline: Instant,
+) -> Result<Reply, CallError> {
+    check_lines(&change)?;
+    check_first_rule(core, principal)?;
+    if let PolicyChange::Allow(rules) = &change {
+        let view = core.views.latest();
+        view.check_reach(rules.iter().cloned(), &[])
+            .map_err(too_wide)?;
+    }
+    let command = Command::Policy {
+        principal: principal.to_owned(),
+        change,
+    };
+    Ok(core.replica.write(command, deadline).await??)
+}
+
+/// Refuses a cluster's first rule from a client without a name.
+pub(super) fn check_first_rule(core: &Core, principal: &str) -> Result<(), CallError> {
+    if principal == DEFAULT_IDENTITY && !core.has_rules() {
+        // The client that makes the first rule becomes administrator, and `default` is anybody without a name.
+        return Err(failure(
+            FailureCode::PermissionDenied,
+            "the client that makes the first rule becomes administrator, so it needs a certificate or a user's token: see \
+             `hostctl policy allow --help`",
+        ));
+    }
+    Ok(())
+}
+
+pub(super) async fn tokens(
+    core: &Core,
+    principal: &str,
+    request: TokenRequest,
+) -> Result<Response, CallError> {
+    let deadline = Instant::now() + TIMEOUT;
+    match request {
+        // Only the node that checked a token may mark it as used.
+        TokenRequest::Change(TokenChange::Use { .. }) => Err(failure(
+            FailureCode::InvalidArgument,
+            "only `hostd --token` can use a token",
+        )),
+        TokenRequest::Change(change) => {
+            let principal = principal.to_owned();
+            let command = Command::Token { principal, change };
+            core.replica.write(command, deadline).await??;
+            Ok(Response::Done)
+        }
+        TokenRequest::List => {
+            core.replica.read_barrier(deadline).await?;
+            let tokens = core
                 .views
                 .latest()
-                .has_too_many_uploads(digest)
-                .unwrap_or(false)
-        {
-            // The log decides whether another upload can begin. One byte is enough to ask, and the answer says how many were
-            // taken. Whole pieces that are refused would fill the log of every node.
-            bytes.truncate(1);
-        }
-        if let PluginChange::Activate { digest, .. } = &change {
-            self.prepare(principal, *digest, deadline).await?;
-            self.check_reach(*digest).await?;
-        }
-        let bytes = match &change {
-            PluginChange::Upload { total, .. } => Some(*total),
-            _ => None,
-        };
-        if bytes.is_none() {
-            // Logged before it is proposed, so that the log has it even if this node ends meanwhile.
-            tracing::info!(principal, ?change, "plugin change asked for");
-        }
-        let command = Command::Plugin {
-            principal: principal.to_owned(),
-            change,
-        };
-        let outcome = self.replica.write(command, deadline).await?;
-        Ok(outcome.map_err(|refused| self.change_with_hint(bytes, refused))?)
-    }
-
-    /// Refuses to install the plugin `secrets` beside rules that were made for other plugins, and would open it.
-    pub(super) async fn check_reach(&self, digest: [u8; 32]) -> Result<(), CallError> {
-        if self.has_rules() {
-            let plugin = self.replica.compiled_plugin(digest).await?;
-            let view = self.views.latest();
-            view.check_reach(view.policy().lines(), &[plugin.schema().as_ref()])
-                .map_err(too_wide)?;
-        }
-        Ok(())
-    }
-
-    /// Lets all nodes compile a version that was uploaded or is kept.
-    pub(super) async fn prepare(
-        &self,
-        principal: &str,
-        digest: [u8; 32],
-        deadline: Instant,
-    ) -> Result<(), CallError> {
-        match self.replica.prepare(digest, deadline).await {
-            Err(failure) if failure.code == FailureCode::InvalidArgument => {
-                self.discard(principal, digest, deadline).await;
-                // A rejection, so that clients do not try again: the upload is gone.
-                Err(Rejection::new(RejectionCode::InvalidArgument, failure.message).into())
-            }
-            prepared => Ok(prepared?),
+                .tokens(core.replica.now())
+                .map_err(|fault| unreadable(fault, "the tokens cannot be read"))?;
+            Ok(Response::Tokens(tokens))
         }
     }
+}
 
-    /// Discards an upload that is not a plugin. If this fails, it takes one of the places for uploads until it is too old.
-    async fn discard(&self, principal: &str, digest: [u8; 32], deadline: Instant) {
-        let command = Command::Plugin {
-            principal: principal.to_owned(),
-            change: PluginChange::Discard { digest },
-        };
-        if let Err(failure) = self.replica.write(command, deadline).await {
-            tracing::debug!(%failure, "an upload that is not a plugin could not be discarded");
-        }
+pub(super) async fn open_session(core: &Core, principal: &str) -> Result<u64, CallError> {
+    let command = Command::OpenSession {
+        principal: principal.to_owned(),
+    };
+    match core.run_command(command).await? {
+        Reply::Integer(session) => Ok(session as u64),
+        _ => Err(failure(
+            FailureCode::Fault,
+            "the cluster opened a session without a number",
+        )),
     }
+}
 
-    /// Whether this node knows of access rules that restrict all clients.
-    pub(crate) fn has_rules(&self) -> bool {
-        !self.views.latest().policy().is_open()
-    }
-
-    /// Whether the cluster is new: it has neither access rules nor plugins.
-    pub(crate) async fn is_new(&self, deadline: Instant) -> Result<bool, Failure> {
-        self.replica.read_barrier(deadline).await?;
-        Ok(!self.has_rules() && self.views.latest().plugins().list().is_empty())
-    }
-
-    /// Changes the access rules.
-    pub(crate) async fn change_policy(
-        &self,
-        principal: &str,
-        change: PolicyChange,
-        deadline: Instant,
-    ) -> Result<Reply, CallError> {
-        check_lines(&change)?;
-        self.check_first_rule(principal)?;
-        if let PolicyChange::Allow(rules) = &change {
-            let view = self.views.latest();
-            view.check_reach(rules.iter().cloned(), &[])
-                .map_err(too_wide)?;
-        }
-        let command = Command::Policy {
-            principal: principal.to_owned(),
-            change,
-        };
-        Ok(self.replica.write(command, deadline).await??)
-    }
-
-    /// Refuses a cluster's first rule from a client without a name.
-    pub(super) fn check_first_rule(&self, principal: &str) -> Result<(), CallError> {
-        if principal == DEFAULT_IDENTITY && !self.has_rules() {
-            // The client that makes the first rule becomes administrator, and `default` is anybody without a name.
-            return Err(failure(
-                FailureCode::PermissionDenied,
-                "the client that makes the first rule becomes administrator, so it needs a certificate or a user's token: see \
-                 `hostctl policy allow --help`",
-            ));
-        }
-        Ok(())
-    }
-
-    pub(super) async fn tokens(
-        &self,
-        principal: &str,
-        request: TokenRequest,
-    ) -> Result<Response, CallError> {
-        let deadline = Instant::now() + TIMEOUT;
-        match request {
-            // Only the node that checked a token may mark it as used.
-            TokenRequest::Change(TokenChange::Use { .. }) => Err(failure(
-                FailureCode::InvalidArgument,
-                "only `hostd --token` can use a token",
-            )),
-            TokenRequest::Change(change) => {
-                let principal = principal.to_owned();
-                let command = Command::Token { principal, change };
-                self.replica.write(command, deadline).await??;
-                Ok(Response::Done)
-            }
-            TokenRequest::List => {
-                self.replica.read_barrier(deadline).await?;
-                let tokens = self
-                    .views
-                    .latest()
-                    .tokens(self.replica.now())
-                    .map_err(|fault| unreadable(fault, "the tokens cannot be read"))?;
-                Ok(Response::Tokens(tokens))
-            }
-        }
-    }
-
-    pub(super) async fn open_session(&self, principal: &str) -> Result<u64, CallError> {
-        let command = Command::OpenSession {
-            principal: principal.to_owned(),
-        };
-        match self.run_command(command).await? {
-            Reply::Integer(session) => Ok(session as u64),
-            _ => Err(failure(
-                FailureCode::Fault,
-                "the cluster opened a session without a number",
-            )),
-        }
-    }
-
-    /// Logs an entry without any effect, and waits until it is applied here.
-    pub(super) async fn barrier(&self, deadline: Instant) -> Result<(), CallError> {
-        // It fires only timers that are due anyway.
-        self.replica.write(Command::Wake, deadline).await??;
-        self.replica.read_barrier(deadline).await?;
-        Ok(())
-    }
+/// Logs an entry without any effect, and waits until it is applied here.
+pub(super) async fn barrier(core: &Core, deadline: Instant) -> Result<(), CallError> {
+    // It fires only timers that are due anyway.
+    core.replica.write(Command::Wake, deadline).await??;
+    core.replica.read_barrier(deadline).await?;
+    Ok(())
 }
 
 fn too_wide(reason: String) -> Rejection {

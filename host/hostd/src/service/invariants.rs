@@ -7,20 +7,27 @@ use hostd_gateway::Caller;
 use hostd_protocol::invariants::AuditStep;
 use hostd_protocol::{CallError, Response};
 
-use super::Service;
+use super::core::Core;
 use super::core::query::{off_thread, query_fault};
+use super::read_snapshots::{ReadSnapshots, check_snapshot_reader};
 use crate::invariants::{advance, begin};
 
-impl Service {
-    pub(super) async fn audit_step(
+/// Lets the audits of all clients take turns, so that they share one processor core.
+#[derive(Clone, Default)]
+pub(super) struct Auditor(Arc<tokio::sync::Mutex<()>>);
+
+impl Auditor {
+    pub(super) async fn step(
         &self,
+        core: &Core,
+        snapshots: &ReadSnapshots,
         caller: &Caller,
         step: AuditStep,
     ) -> Result<Response, CallError> {
         // Not a turn of the long queries, for which the application's own reads wait.
-        let turn = Arc::clone(&self.auditing).lock_owned().await;
-        self.check_snapshot_reader(caller)?;
-        let pinned = self.read_snapshots.touch(caller, step.snapshot)?;
+        let turn = Arc::clone(&self.0).lock_owned().await;
+        check_snapshot_reader(core, caller)?;
+        let pinned = snapshots.touch(caller, step.snapshot)?;
         off_thread(move || {
             let _turn = turn;
             // It is not put back after a fault, which leaves a step half counted.

@@ -14,8 +14,9 @@ use hostd_protocol::rows::read::{IDLE_MAX, Open, ReadRequest, ReadResponse};
 use hostd_protocol::{CallError, FailureCode, TimeNs};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::History;
 use super::core::query::{off_thread, too_many_long_queries};
-use super::{Service, TIMEOUT, failure, unreadable};
+use super::core::{Core, TIMEOUT, failure, unreadable};
 use crate::access::permit;
 
 /// The most read snapshots of a node.
@@ -115,86 +116,85 @@ impl ReadSnapshots {
     }
 }
 
-impl Service {
-    #[hostd_planted::site("scan-latest-view")]
-    pub(super) async fn read_rows(
-        &self,
-        caller: &Caller,
-        request: ReadRequest,
-    ) -> Result<ReadResponse, CallError> {
-        self.check_snapshot_reader(caller)?;
-        let snapshots = &self.read_snapshots;
-        match request {
-            ReadRequest::Open(open) => self.open_read_snapshot(caller, open).await,
-            ReadRequest::Scan(number, scan) => {
-                let Pinned { view, secrets, .. } = snapshots.touch(caller, number)?;
-                let batch = self.read_in_turn(caller, move || view.tables().batch(&scan, secrets));
-                Ok(ReadResponse::Batch(batch.await??))
-            }
-            ReadRequest::KeepAlive(number) => {
-                snapshots.touch(caller, number).map(|_| ReadResponse::Done)
-            }
-            ReadRequest::Close(number) => {
-                snapshots.touch(caller, number)?;
-                snapshots.close(number);
-                Ok(ReadResponse::Done)
-            }
+#[hostd_planted::site("scan-latest-view")]
+pub(super) async fn read_rows(
+    core: &Core,
+    snapshots: &ReadSnapshots,
+    history: &History,
+    caller: &Caller,
+    request: ReadRequest,
+) -> Result<ReadResponse, CallError> {
+    check_snapshot_reader(core, caller)?;
+    match request {
+        ReadRequest::Open(open) => open_read_snapshot(core, snapshots, history, caller, open).await,
+        ReadRequest::Scan(number, scan) => {
+            let Pinned { view, secrets, .. } = snapshots.touch(caller, number)?;
+            let batch = read_in_turn(core, caller, move || view.tables().batch(&scan, secrets));
+            Ok(ReadResponse::Batch(batch.await??))
+        }
+        ReadRequest::KeepAlive(number) => {
+            snapshots.touch(caller, number).map(|_| ReadResponse::Done)
+        }
+        ReadRequest::Close(number) => {
+            snapshots.touch(caller, number)?;
+            snapshots.close(number);
+            Ok(ReadResponse::Done)
         }
     }
+}
 
-    /// Checks each use of a read snapshot. Only opening has waited for the newest rules.
-    pub(super) fn check_snapshot_reader(&self, caller: &Caller) -> Result<(), CallError> {
-        self.check_credential(caller)?;
-        permit(
-            self.views.latest().policy(),
-            &caller.identity,
-            Right::Administer,
-        )?;
-        Ok(self.refuse_while_quarantined()?)
-    }
+/// Checks each use of a read snapshot. Only opening has waited for the newest rules.
+pub(super) fn check_snapshot_reader(core: &Core, caller: &Caller) -> Result<(), CallError> {
+    core.check_credential(caller)?;
+    permit(
+        core.views.latest().policy(),
+        &caller.identity,
+        Right::Administer,
+    )?;
+    Ok(core.gate.refuse_while_quarantined()?)
+}
 
-    async fn open_read_snapshot(
-        &self,
-        caller: &Caller,
-        open: Open,
-    ) -> Result<ReadResponse, CallError> {
-        let (until, view) = match open.at {
-            None => (None, self.current_view().await?),
-            Some(target) => match self.past.state(&self.replays, target).await? {
-                Ok((until, view)) => (Some(until), Arc::new(view)),
-                Err(oldest) => return Ok(ReadResponse::OutOfReach(oldest)),
-            },
-        };
-        let time = until.map_or_else(|| self.replica.now(), |_| view.time());
-        let described = Arc::clone(&view);
-        let contents = self
-            .read_in_turn(caller, move || described.tables().contents(until))
-            .await?;
-        let number = self.read_snapshots.add(Pinned {
-            view,
-            time,
-            audit: Arc::default(),
-            owner: Arc::clone(&caller.identity),
-            secrets: open.secrets,
-            is_past: until.is_some(),
-            used: Instant::now(),
-        })?;
-        Ok(ReadResponse::Opened(number, contents))
-    }
+async fn open_read_snapshot(
+    core: &Core,
+    snapshots: &ReadSnapshots,
+    history: &History,
+    caller: &Caller,
+    open: Open,
+) -> Result<ReadResponse, CallError> {
+    let (until, view) = match open.at {
+        None => (None, core.current_view().await?),
+        Some(target) => match history.past.state(&history.replays, target).await? {
+            Ok((until, view)) => (Some(until), Arc::new(view)),
+            Err(oldest) => return Ok(ReadResponse::OutOfReach(oldest)),
+        },
+    };
+    let time = until.map_or_else(|| core.replica.now(), |_| view.time());
+    let described = Arc::clone(&view);
+    let contents = read_in_turn(core, caller, move || described.tables().contents(until)).await?;
+    let number = snapshots.add(Pinned {
+        view,
+        time,
+        audit: Arc::default(),
+        owner: Arc::clone(&caller.identity),
+        secrets: open.secrets,
+        is_past: until.is_some(),
+        used: Instant::now(),
+    })?;
+    Ok(ReadResponse::Opened(number, contents))
+}
 
-    /// Reads as a long query does.
-    pub(super) async fn read_in_turn<T: Send + 'static>(
-        &self,
-        caller: &Caller,
-        read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, CallError> {
-        let turn = timeout(TIMEOUT, self.lanes.long.take(caller.key()));
-        let turn = turn.await.map_err(|_| too_many_long_queries())?;
-        let read = off_thread(move || {
-            let _turn = turn;
-            Ok(read())
-        });
-        read.await?
-            .map_err(|fault| unreadable(fault, "the state cannot be read"))
-    }
+/// Reads as a long query does.
+pub(super) async fn read_in_turn<T: Send + 'static>(
+    core: &Core,
+    caller: &Caller,
+    read: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Result<T, CallError> {
+    let turn = timeout(TIMEOUT, core.lanes.long.take(caller.key()));
+    let turn = turn.await.map_err(|_| too_many_long_queries())?;
+    let read = off_thread(move || {
+        let _turn = turn;
+        Ok(read())
+    });
+    read.await?
+        .map_err(|fault| unreadable(fault, "the state cannot be read"))
 }

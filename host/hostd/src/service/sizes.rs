@@ -10,51 +10,56 @@ use tokio::time::timeout;
 
 use super::core::lanes::crashed;
 use super::core::query::off_thread;
-use super::{Service, unreadable};
+use super::core::{Core, unreadable};
 
 /// How long an answer waits for a count, which then goes on in the background.
 const COUNT_WAIT: Duration = Duration::from_secs(1);
 
-impl Service {
+/// Counts tables, one plugin at a time. Clones share that turn.
+#[derive(Clone, Default)]
+pub(super) struct TableCounter(Arc<tokio::sync::Mutex<()>>);
+
+impl TableCounter {
     /// The check of the admin's right has passed a read barrier already.
     pub(super) async fn table_sizes(
         &self,
+        core: &Arc<Core>,
         caller: &Caller,
         plugin: &str,
     ) -> Result<Vec<TableSize>, CallError> {
-        self.refuse_while_quarantined()?;
+        core.gate.refuse_while_quarantined()?;
         let count = async {
-            let only_count = Arc::clone(&self.counting).lock_owned().await;
-            let (service, caller, plugin) = (self.clone(), caller.clone(), plugin.to_owned());
+            let only_count = Arc::clone(&self.0).lock_owned().await;
+            let (core, caller, plugin) = (Arc::clone(core), caller.clone(), plugin.to_owned());
             let task = tokio::spawn(async move {
                 let _only_count = only_count;
-                service.count_tables(&caller, &plugin).await
+                count_tables(&core, &caller, &plugin).await
             });
             task.await.map_err(|_| crashed())?
         };
-        if self.views.latest().tables().begin_count(plugin).is_some() {
+        if core.views.latest().tables().begin_count(plugin).is_some() {
             timeout(COUNT_WAIT, count).await.unwrap_or(Ok(()))?;
         }
-        Ok(self.views.latest().tables().table_sizes(plugin)?)
+        Ok(core.views.latest().tables().table_sizes(plugin)?)
     }
+}
 
-    /// Each step is a long query, so that those of other clients get their turns.
-    async fn count_tables(&self, caller: &Caller, plugin: &str) -> Result<(), CallError> {
-        loop {
-            let view = self.views.latest();
-            let mut rest = view.tables().begin_count(plugin);
-            if rest.is_none() {
-                return Ok(());
-            }
-            while let Some(count) = rest {
-                let _turn = self.lanes.long.take(caller.key()).await;
-                let view = Arc::clone(&view);
-                let step = move || {
-                    let rest = view.tables().continue_count(count);
-                    rest.map_err(|fault| unreadable(fault, "the state cannot be read"))
-                };
-                rest = off_thread(step).await?;
-            }
+/// Each step is a long query, so that those of other clients get their turns.
+async fn count_tables(core: &Core, caller: &Caller, plugin: &str) -> Result<(), CallError> {
+    loop {
+        let view = core.views.latest();
+        let mut rest = view.tables().begin_count(plugin);
+        if rest.is_none() {
+            return Ok(());
+        }
+        while let Some(count) = rest {
+            let _turn = core.lanes.long.take(caller.key()).await;
+            let view = Arc::clone(&view);
+            let step = move || {
+                let rest = view.tables().continue_count(count);
+                rest.map_err(|fault| unreadable(fault, "the state cannot be read"))
+            };
+            rest = off_thread(step).await?;
         }
     }
 }

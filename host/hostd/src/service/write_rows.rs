@@ -14,7 +14,8 @@ use hostd_protocol::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Service, TIMEOUT, failure};
+use super::core::{Core, TIMEOUT, failure};
+use super::read_snapshots::read_in_turn;
 
 /// The size of a write. The largest row fits.
 const BYTES_MAX: usize = 33 << 20;
@@ -27,32 +28,37 @@ const PAUSE: Duration = Duration::from_millis(250);
 const TURN_WAIT: Duration = Duration::from_secs(1);
 const TURN_POLL: Duration = Duration::from_millis(5);
 
-impl Service {
+/// Logs the writes of rows, and keeps the batches of an import in order. Clones share that order.
+#[derive(Clone, Default)]
+pub(super) struct RowWriter {
+    /// The batch of an import after the one that this node has last proposed.
+    next_batch: tokio::sync::watch::Sender<Option<Step>>,
+}
+
+impl RowWriter {
     pub(super) async fn write_rows(
         &self,
+        core: &Core,
         caller: &Caller,
         request: WriteRequest,
     ) -> Result<WriteResponse, CallError> {
         Ok(match request {
             WriteRequest::Write(write) => {
-                WriteResponse::Written(self.log_rows(caller, write).await?)
+                WriteResponse::Written(self.log_rows(core, caller, write).await?)
             }
             WriteRequest::Edit(edit, once) => {
-                let write = self
-                    .try_rows(caller, move |view| Ok(view.tables().write_of(&edit)))
-                    .await?;
-                WriteResponse::Written(self.log_rows(caller, Write { once, ..write }).await?)
+                let write =
+                    try_rows(core, caller, move |view| Ok(view.tables().write_of(&edit))).await?;
+                WriteResponse::Written(self.log_rows(core, caller, Write { once, ..write }).await?)
             }
             WriteRequest::Check(write) => WriteResponse::Checked(
-                self.try_rows(caller, move |view| view.tables().check_write(&write))
-                    .await?,
+                try_rows(core, caller, move |view| view.tables().check_write(&write)).await?,
             ),
             WriteRequest::Preview(edit) => WriteResponse::Preview(
-                self.try_rows(caller, move |view| view.tables().preview(&edit))
-                    .await?,
+                try_rows(core, caller, move |view| view.tables().preview(&edit)).await?,
             ),
             WriteRequest::Mark(plugin, id) => WriteResponse::Mark(
-                self.try_rows(caller, move |view| {
+                try_rows(core, caller, move |view| {
                     view.tables().import_mark(&plugin, id).map(Ok)
                 })
                 .await?,
@@ -60,18 +66,23 @@ impl Service {
         })
     }
 
-    async fn log_rows(&self, caller: &Caller, write: Write) -> Result<Written, CallError> {
+    async fn log_rows(
+        &self,
+        core: &Core,
+        caller: &Caller,
+        write: Write,
+    ) -> Result<Written, CallError> {
         if codec::encode(&write).len() > BYTES_MAX {
             let message =
                 format!("a write has at most {BYTES_MAX} bytes; write fewer rows at once");
             return Err(Rejection::new(RejectionCode::TooLarge, message).into());
         }
-        let next = self.await_turn(&write).await;
+        let next = self.await_turn(core, &write).await;
         let command = Command::Rows {
             principal: caller.identity.to_string(),
             write: Box::new(write),
         };
-        let reply = self.log_until_decided(command, next).await?;
+        let reply = self.log_until_decided(core, command, next).await?;
         Written::from_reply(&reply).ok_or_else(|| {
             failure(
                 FailureCode::Fault,
@@ -82,6 +93,7 @@ impl Service {
 
     pub(super) async fn change_bulk(
         &self,
+        core: &Core,
         principal: &str,
         change: Box<BulkChange>,
     ) -> Result<Response, CallError> {
@@ -92,19 +104,20 @@ impl Service {
         let principal = principal.to_owned();
         let command = Command::Bulk { principal, change };
         Ok(Response::Reply(
-            self.log_until_decided(command, None).await?,
+            self.log_until_decided(core, command, None).await?,
         ))
     }
 
     /// Proposes a command again while it has to wait. The batch `next` of its import may follow its first proposal.
     async fn log_until_decided(
         &self,
+        core: &Core,
         command: Command,
         mut next: Option<Step>,
     ) -> Result<Reply, CallError> {
         let last_attempt = Instant::now() + TIMEOUT / 2;
         loop {
-            let proposal = self
+            let proposal = core
                 .replica
                 .write(command.clone(), Instant::now() + TIMEOUT);
             let pass_turn = async { next.take().map(|it| self.next_batch.send_replace(Some(it))) };
@@ -119,13 +132,13 @@ impl Service {
 
     /// Puts the batches of an import back into their order: they come as requests of their own, and the machine refuses an
     /// early one. Returns the step after this batch.
-    async fn await_turn(&self, write: &Write) -> Option<Step> {
+    async fn await_turn(&self, core: &Core, write: &Write) -> Option<Step> {
         let Purpose::Import(step) = write.purpose else {
             return None;
         };
         let plugin = database::split(&write.parts.first()?.plugin).0;
         let is_early = || {
-            let stored = self.views.latest().tables().import_mark(plugin, step.id);
+            let stored = core.views.latest().tables().import_mark(plugin, step.id);
             let mark = Mark::for_step(step, stored.ok().flatten());
             step.order(write.count(), mark.next) == Order::Early
         };
@@ -135,17 +148,17 @@ impl Service {
         }
         Some(step.after(write.count()))
     }
+}
 
-    /// Reads the newest view as a long query. The check of the admin's right has passed a read barrier.
-    async fn try_rows<T: Send + 'static>(
-        &self,
-        caller: &Caller,
-        read: impl FnOnce(&View) -> Result<Result<T, Rejection>, Fault> + Send + 'static,
-    ) -> Result<T, CallError> {
-        self.refuse_while_quarantined()?;
-        let view = self.views.latest();
-        Ok(self.read_in_turn(caller, move || read(&view)).await??)
-    }
+/// Reads the newest view as a long query. The check of the admin's right has passed a read barrier.
+async fn try_rows<T: Send + 'static>(
+    core: &Core,
+    caller: &Caller,
+    read: impl FnOnce(&View) -> Result<Result<T, Rejection>, Fault> + Send + 'static,
+) -> Result<T, CallError> {
+    core.gate.refuse_while_quarantined()?;
+    let view = core.views.latest();
+    Ok(read_in_turn(core, caller, move || read(&view)).await??)
 }
 
 /// Whether a reply ends a change of whole tables. The audit log has one of the other steps a minute.

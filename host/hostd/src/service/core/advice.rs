@@ -7,83 +7,86 @@
 use std::fmt::Write as _;
 
 use hostd_gateway::Caller;
+use hostd_machine::Views;
 use hostd_protocol::cause::{FailureCause, OverLimit};
 use hostd_protocol::operation::Right;
 use hostd_protocol::slow_command::PRICE;
 use hostd_protocol::{CallError, FailureCode, Limits, Rejection, RejectionCode};
 use hostd_schema::{ResolvedCall, arguments_bytes};
 
+use super::Core;
 use crate::access::permit;
-use crate::service::Service;
 
-impl Service {
-    /// The error of a call, as its client gets it.
-    pub(crate) fn with_hint(&self, call: &ResolvedCall, error: CallError) -> CallError {
-        let CallError::Rejected(rejection) = error else {
-            return error;
+/// The error of a call, as its client gets it.
+pub(crate) fn with_hint(views: &Views, call: &ResolvedCall, error: CallError) -> CallError {
+    let CallError::Rejected(rejection) = error else {
+        return error;
+    };
+    let Some(limit) = limit_of(&rejection) else {
+        return with_likely_cause(rejection).into();
+    };
+    let view = views.latest();
+    let plugin = call.spec().map(|spec| spec.plugin());
+    let limits = plugin.and_then(|plugin| view.catalogue().limits(plugin));
+    let is_of_arguments = matches!(OverLimit::of(&rejection), Some(OverLimit::Arguments(_)));
+    let bytes = is_of_arguments.then(|| arguments_bytes(&call.call.arguments));
+    with_limit(
+        rejection,
+        limit,
+        limits.unwrap_or(view.limits()),
+        plugin,
+        bytes,
+    )
+    .into()
+}
+
+/// Adds the slow command to an error that it may have caused. Only a caller who may see the status learns its name.
+#[cold]
+pub(crate) fn name_slow_command(core: &Core, caller: Option<&Caller>, error: &mut CallError) {
+    use FailureCode::{NoLeader, Overloaded, Timeout};
+    if let CallError::Failed(failure) = error
+        && matches!(failure.code, NoLeader | Overloaded | Timeout)
+        && FailureCause::of(failure).is_none()
+        && let Some(slow) = core.replica.measures().slow_command()
+        // Without a majority, the request would have failed anyway.
+        && core.replica.indecision().is_none()
+    {
+        let view = core.views.latest();
+        let may_observe = caller.is_some_and(|caller| {
+            core.check_credential(caller).is_ok()
+                && permit(view.policy(), &caller.identity, Right::Observe).is_ok()
+        });
+        // Writing to a string cannot fail.
+        let _ = if may_observe {
+            write!(failure.message, "; {slow}")
+        } else {
+            write!(failure.message, "; a slow command holds up all writes")
         };
-        let Some(limit) = limit_of(&rejection) else {
-            return with_likely_cause(rejection).into();
-        };
-        let view = self.views.latest();
-        let plugin = call.spec().map(|spec| spec.plugin());
-        let limits = plugin.and_then(|plugin| view.catalogue().limits(plugin));
-        let is_of_arguments = matches!(OverLimit::of(&rejection), Some(OverLimit::Arguments(_)));
-        let bytes = is_of_arguments.then(|| arguments_bytes(&call.call.arguments));
-        with_limit(
-            rejection,
-            limit,
-            limits.unwrap_or(view.limits()),
-            plugin,
-            bytes,
-        )
-        .into()
     }
+}
 
-    /// Adds the slow command to an error that it may have caused. Only a caller who may see the status learns its name.
-    #[cold]
-    pub(crate) fn name_slow_command(&self, caller: Option<&Caller>, error: &mut CallError) {
-        use FailureCode::{NoLeader, Overloaded, Timeout};
-        if let CallError::Failed(failure) = error
-            && matches!(failure.code, NoLeader | Overloaded | Timeout)
-            && FailureCause::of(failure).is_none()
-            && let Some(slow) = self.replica.measures().slow_command()
-            // Without a majority, the request would have failed anyway.
-            && self.replica.indecision().is_none()
-        {
-            let view = self.views.latest();
-            let may_observe = caller.is_some_and(|caller| {
-                self.check_credential(caller).is_ok()
-                    && permit(view.policy(), &caller.identity, Right::Observe).is_ok()
-            });
-            // Writing to a string cannot fail.
-            let _ = if may_observe {
-                write!(failure.message, "; {slow}")
-            } else {
-                write!(failure.message, "; a slow command holds up all writes")
-            };
-        }
-    }
+/// Adds the slow command to the error of a result.
+pub(crate) fn or_slow_command<T>(
+    core: &Core,
+    caller: Option<&Caller>,
+    result: Result<T, impl Into<CallError>>,
+) -> Result<T, CallError> {
+    result.map_err(|error| {
+        let mut error = error.into();
+        name_slow_command(core, caller, &mut error);
+        error
+    })
+}
 
-    /// The same for a result.
-    pub(crate) fn or_slow_command<T>(
-        &self,
-        caller: Option<&Caller>,
-        result: Result<T, impl Into<CallError>>,
-    ) -> Result<T, CallError> {
-        result.map_err(|error| {
-            let mut error = error.into();
-            self.name_slow_command(caller, &mut error);
-            error
-        })
-    }
-
-    /// The refusal of a change of plugins. `bytes` is the size of the component that is uploaded.
-    pub(crate) fn change_with_hint(&self, bytes: Option<u64>, rejection: Rejection) -> Rejection {
-        match limit_of(&rejection) {
-            Some(limit) => with_limit(rejection, limit, self.views.latest().limits(), None, bytes),
-            None => rejection,
-        }
+/// The refusal of a change of plugins. `bytes` is the size of the component that is uploaded.
+pub(crate) fn change_with_hint(
+    views: &Views,
+    bytes: Option<u64>,
+    rejection: Rejection,
+) -> Rejection {
+    match limit_of(&rejection) {
+        Some(limit) => with_limit(rejection, limit, views.latest().limits(), None, bytes),
+        None => rejection,
     }
 }
 

@@ -11,14 +11,14 @@
 //! would not do: a read between them would see later ones, a transaction would find its watched keys changed by itself,
 //! and a write that was refused as `busy` would run after those behind it.
 
+use hostd_machine::Views;
 use hostd_protocol::{
     Command, Failure, FailureCode, Once, Outcome, Rejection, RejectionCode, Reply,
 };
-use hostd_replica::Writer;
+use hostd_replica::{Replica, Writer};
 use tokio::time::{Duration, Instant, sleep};
 
-use super::sessions::Session;
-use crate::service::Service;
+use super::sessions::{Session, Sessions};
 
 /// How long probes are repeated for an attempt of a blocking command, and the pause between them. Its client waits anyway,
 /// and what the attempt has taken would be lost otherwise.
@@ -44,7 +44,22 @@ enum Part {
     ReadAfter,
 }
 
-impl Service {
+/// Proposes writes, and gives them request ids if they need some.
+pub(super) struct Deduplicator {
+    replica: Replica,
+    views: Views,
+    sessions: Sessions,
+}
+
+impl Deduplicator {
+    pub(super) fn new(replica: Replica) -> Self {
+        Self {
+            views: replica.views(),
+            replica,
+            sessions: Sessions::default(),
+        }
+    }
+
     /// Proposes commands, in this order and with nothing between them. Calls that a lost leader has not run are refused as
     /// `busy`. The leader needs request ids only for the attempts of blocking commands, which outlast its leadership.
     #[hostd_planted::site("split-transaction")]
@@ -116,7 +131,7 @@ impl Service {
             && lost.code == FailureCode::Timeout
         {
             // Probes are small, but may take what is left of the writes' time.
-            let deadline = deadline + hostd_replica::Replica::transfer_time(commands);
+            let deadline = deadline + Replica::transfer_time(commands);
             let probes = probes(numbered, parts);
             // The cost of a probe is not that of the write.
             let prober = writer.map(Writer::again);

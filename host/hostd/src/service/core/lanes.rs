@@ -95,7 +95,9 @@ impl Lanes {
     /// Runs a read. `job` makes one run, and `queued` gets the time that each has waited.
     pub(crate) async fn run<T: Ran, J: FnOnce(Budget) -> Result<T, CallError> + Send + 'static>(
         &self,
-        (reader, history, arguments): (&Reader, &History, &[ByteBuf]),
+        reader: &Reader,
+        history: &History,
+        arguments: &[ByteBuf],
         job: impl Fn() -> J,
         queued: &mut Duration,
     ) -> Result<T, CallError> {
@@ -112,7 +114,7 @@ impl Lanes {
         loop {
             let (begun, job) = (Instant::now(), job());
             let timed = move || (Instant::now(), job(budget));
-            let ran = self.run_in(budget, (reader, history), timed).await;
+            let ran = self.run_in(budget, reader, history, timed).await;
             *queued += ran.as_ref().map_or_else(|_| Instant::now(), |it| it.0) - begun;
             let ran = ran?.1?;
             let is_final = history.is_final(&ran);
@@ -127,7 +129,8 @@ impl Lanes {
     async fn run_in<T: Ran>(
         &self,
         budget: Budget,
-        (reader, history): (&Reader, &History),
+        reader: &Reader,
+        history: &History,
         job: impl FnOnce() -> (Instant, Result<T, CallError>) + Send + 'static,
     ) -> Result<(Instant, Result<T, CallError>), CallError> {
         let (flow, shedding) = (history.flow(reader.client.clone()), reader.shedding.clone());

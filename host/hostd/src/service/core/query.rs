@@ -17,8 +17,8 @@ use hostd_schema::JsonForm;
 use tokio::time::{Duration, Instant};
 
 use super::lanes::{self, Lanes, Ran, crashed};
+use super::{failure, unreadable};
 use crate::fair_queue::{Shedding, has_one_thread};
-use crate::service::{failure, unreadable};
 
 /// How long reads run before other tasks get the thread.
 pub(crate) const SLICE: Duration = Duration::from_micros(500);
@@ -65,15 +65,16 @@ impl<'a> Query<'a> {
     /// Runs it on a view; `None` when the outcome depends on time that is not logged yet. `queued` gets the time that it waits.
     pub(crate) async fn run(
         &self,
-        (time, view): (QueryTime, impl Fn() -> Arc<View>),
+        time: QueryTime,
+        view: impl Fn() -> Arc<View>,
         lanes: &Lanes,
         queued: &mut Duration,
     ) -> Result<Option<Found>, CallError> {
         let history = lanes.history(self.call.plugin.as_deref(), &self.call.command);
         let json_form = self.json_form;
         if history.is_tiny() {
-            let caller = (self.principal, self.claims);
-            let found = run_query(&view(), time, caller, self.call, (Budget::Short, json_form))?;
+            let query = machine_query(self.principal, self.claims, self.call);
+            let found = run_query(&view(), time, query, Budget::Short, json_form)?;
             if history.is_final(&found) {
                 return Ok(found);
             }
@@ -93,12 +94,12 @@ impl<'a> Query<'a> {
             let (principal, claims) = (self.principal.to_owned(), self.claims.cloned());
             let (call, view) = (self.call.clone(), view());
             move |budget| {
-                let caller = (principal.as_str(), claims.as_ref());
-                run_query(&view, time, caller, &call, (budget, json_form))
+                let query = machine_query(&principal, claims.as_ref(), &call);
+                run_query(&view, time, query, budget, json_form)
             }
         };
         // Boxed because it is large, and most reads are tiny.
-        Box::pin(lanes.run((&reader, history, &self.call.arguments), job, queued)).await
+        Box::pin(lanes.run(&reader, history, &self.call.arguments, job, queued)).await
     }
 }
 
@@ -135,21 +136,28 @@ impl Ran for Option<Found> {
     }
 }
 
-/// `None` when the outcome depends on time that is not logged yet.
-fn run_query(
-    view: &View,
-    time: QueryTime,
-    (principal, claims): (&str, Option<&Claims>),
-    call: &Call,
-    (budget, json_form): (Budget, Option<JsonForm>),
-) -> Result<Option<Found>, CallError> {
-    let query = hostd_machine::Query {
+fn machine_query<'a>(
+    principal: &'a str,
+    claims: Option<&'a Claims>,
+    call: &'a Call,
+) -> hostd_machine::Query<'a> {
+    hostd_machine::Query {
         principal,
         claims,
         plugin: call.plugin.as_deref(),
         command: &call.command,
         arguments: &call.arguments,
-    };
+    }
+}
+
+/// `None` when the outcome depends on time that is not logged yet.
+fn run_query(
+    view: &View,
+    time: QueryTime,
+    query: hostd_machine::Query<'_>,
+    budget: Budget,
+    json_form: Option<JsonForm>,
+) -> Result<Option<Found>, CallError> {
     let answered = view.answer_at(time, query, budget, json_form);
     Ok(answered.map_err(query_fault)?.map(|answered| Found {
         outcome: answered.outcome,
@@ -266,8 +274,8 @@ async fn answer(
         can_be_shed: false,
         submission: None,
     };
-    let at = (QueryTime::OfView, || Arc::clone(view));
-    match query.run(at, lanes, &mut Duration::default()).await {
+    let (view, queued) = (|| Arc::clone(view), &mut Duration::default());
+    match query.run(QueryTime::OfView, view, lanes, queued).await {
         Ok(Some(found)) => Ok(found.outcome),
         Ok(None) => Err(Failure::new(
             FailureCode::Fault,

@@ -10,7 +10,7 @@ use hostd_schema::{ResolvedCall, ScanFallback, ScanItems};
 use tokio::time::Instant;
 
 use super::query::Query;
-use crate::service::{Service, TIMEOUT_MAX, failure};
+use super::{Core, TIMEOUT_MAX, failure};
 
 /// Elements of a step. It is halved while their reply is too large.
 const COUNT_MAX: u32 = 16_384;
@@ -18,85 +18,80 @@ const COUNT_MAX: u32 = 16_384;
 /// The first cursor of an iteration, and the last one.
 const END: &[u8] = b"0";
 
-impl Service {
-    /// Reads in steps what has failed with `error`, and sets the `revision` that they saw. `None` unless the reply was too
-    /// large and the command declares a scan.
-    pub(super) async fn scan(
-        &self,
-        call: &ResolvedCall,
-        error: &CallError,
-        submission: &Submission<'_>,
-        revision: &mut u64,
-    ) -> Option<CallResult> {
-        let scan = call.spec()?.declared().scan.as_ref();
-        let scan = scan.filter(|_| is_too_much(error) && call.call.arguments.len() == 1)?;
-        let items = self.scan_items(call, scan, submission, revision).await;
-        Some(items.map(|items| assemble(scan.items, items)))
-    }
+/// Reads in steps what has failed with `error`, and sets the `revision` that they saw. `None` unless the reply was too
+/// large and the command declares a scan.
+pub(super) async fn scan(
+    core: &Core,
+    call: &ResolvedCall,
+    error: &CallError,
+    submission: &Submission<'_>,
+    revision: &mut u64,
+) -> Option<CallResult> {
+    let scan = call.spec()?.declared().scan.as_ref();
+    let scan = scan.filter(|_| is_too_much(error) && call.call.arguments.len() == 1)?;
+    let items = scan_items(core, call, scan, submission, revision).await;
+    Some(items.map(|items| assemble(scan.items, items)))
+}
 
-    async fn scan_items(
-        &self,
-        call: &ResolvedCall,
-        scan: &ScanFallback,
-        submission: &Submission<'_>,
-        revision: &mut u64,
-    ) -> Result<Vec<Reply>, CallError> {
-        // The disk cannot reuse what the view may still read, so the time is limited.
-        let deadline = Instant::now() + TIMEOUT_MAX;
-        // All steps see one time, so no key expires between them.
-        let time = if call.call.consistency == Consistency::Stale {
-            QueryTime::At(self.replica.now())
-        } else {
-            self.replica.log_time(deadline).await?;
-            QueryTime::OfView
-        };
-        let view = self.views.latest();
-        let mut memory = submission.permit.map(MemoryPermit::new);
-        let (mut items, mut cursor, mut count) = (Vec::new(), END.to_vec(), COUNT_MAX);
-        while Instant::now() < deadline {
-            let step = scan.step(&call.call.arguments, &cursor, count);
-            let step = step
-                .and_then(|words| call.sibling(words))
-                .ok_or_else(malformed)?;
-            let mut query = Query::of(submission.caller, &step, deadline);
-            // Shedding one step would waste all before it.
-            query.can_be_shed = false;
-            let (at, queued) = (
-                (time, || Arc::clone(&view)),
-                &mut std::time::Duration::default(),
-            );
-            let found = query
-                .run(at, &self.lanes, queued)
-                .await?
-                .ok_or_else(malformed)?;
-            *revision = found.revision;
-            match found.outcome.map_err(CallError::from) {
-                Err(error) if is_too_much(&error) && count > 1 => count /= 2,
-                Err(error) => return Err(error),
-                Ok(reply) => {
-                    if memory
-                        .as_mut()
-                        .is_some_and(|memory| !memory.add(reply.size_bytes()))
-                    {
-                        let step = &step.command;
-                        let message = format!(
-                            "the node has no memory for this large answer; iterate with '{step}'"
-                        );
-                        return Err(failure(FailureCode::Overloaded, &message));
-                    }
-                    let (next, mut more) = parts(reply).ok_or_else(malformed)?;
-                    items.append(&mut more);
-                    if next == END {
-                        return Ok(items);
-                    }
-                    cursor = next;
+async fn scan_items(
+    core: &Core,
+    call: &ResolvedCall,
+    scan: &ScanFallback,
+    submission: &Submission<'_>,
+    revision: &mut u64,
+) -> Result<Vec<Reply>, CallError> {
+    // The disk cannot reuse what the view may still read, so the time is limited.
+    let deadline = Instant::now() + TIMEOUT_MAX;
+    // All steps see one time, so no key expires between them.
+    let time = if call.call.consistency == Consistency::Stale {
+        QueryTime::At(core.replica.now())
+    } else {
+        core.replica.log_time(deadline).await?;
+        QueryTime::OfView
+    };
+    let view = core.views.latest();
+    let mut memory = submission.permit.map(MemoryPermit::new);
+    let (mut items, mut cursor, mut count) = (Vec::new(), END.to_vec(), COUNT_MAX);
+    while Instant::now() < deadline {
+        let step = scan.step(&call.call.arguments, &cursor, count);
+        let step = step
+            .and_then(|words| call.sibling(words))
+            .ok_or_else(malformed)?;
+        let mut query = Query::of(submission.caller, &step, deadline);
+        // Shedding one step would waste all before it.
+        query.can_be_shed = false;
+        let queued = &mut std::time::Duration::default();
+        let found = query
+            .run(time, || Arc::clone(&view), &core.lanes, queued)
+            .await?
+            .ok_or_else(malformed)?;
+        *revision = found.revision;
+        match found.outcome.map_err(CallError::from) {
+            Err(error) if is_too_much(&error) && count > 1 => count /= 2,
+            Err(error) => return Err(error),
+            Ok(reply) => {
+                if memory
+                    .as_mut()
+                    .is_some_and(|memory| !memory.add(reply.size_bytes()))
+                {
+                    let step = &step.command;
+                    let message = format!(
+                        "the node has no memory for this large answer; iterate with '{step}'"
+                    );
+                    return Err(failure(FailureCode::Overloaded, &message));
                 }
+                let (next, mut more) = parts(reply).ok_or_else(malformed)?;
+                items.append(&mut more);
+                if next == END {
+                    return Ok(items);
+                }
+                cursor = next;
             }
-            tokio::task::yield_now().await;
         }
-        let message = "this read takes too long; ask for less at a time";
-        Err(failure(FailureCode::Timeout, message))
+        tokio::task::yield_now().await;
     }
+    let message = "this read takes too long; ask for less at a time";
+    Err(failure(FailureCode::Timeout, message))
 }
 
 fn is_too_much(error: &CallError) -> bool {

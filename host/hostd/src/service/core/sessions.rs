@@ -21,7 +21,7 @@ const END_USER_SESSIONS_MAX: usize = 32;
 const IDLE_MAX: Duration = Duration::from_mins(5);
 
 /// The sessions of a node.
-pub(crate) struct Sessions {
+pub(super) struct Sessions {
     /// By principal. The last one was used last.
     unused: Mutex<BTreeMap<String, Vec<Session>>>,
     permits: Arc<Semaphore>,

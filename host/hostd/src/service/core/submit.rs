@@ -1,85 +1,73 @@
-//! The one way of calls through a node: single ones, pipelines and transactions, of every frontend, at the leader and at
-//! followers.
+//! How a call is admitted, proposed and answered: the same for every frontend, at the leader and at
+//! followers. It must not know what a command does.
 //!
-//! [`Service::submit`] cuts calls into batches. A batch is either a write with the writes and reads after it, which
-//! [`Service::write`] proposes as one piece of the log, or consecutive reads, which [`Service::read`] answers on this node.
+//! [`Core::submit`] cuts calls into batches. A batch is either a write with the writes and reads
+//! after it, which [`Core::write`] proposes as one piece of the log, or consecutive reads, which
+//! [`Core::read`] answers on this node.
 //!
-//! The future of `submit` is allocated and copied for every request, so the futures of rare paths are boxed.
+//! The future of `submit` is allocated and copied for every request, so the futures of rare paths
+//! are boxed.
 
-use std::mem::{replace, take};
+use std::mem::replace;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hostd_gateway::{CallResult, Caller, Credential, Mode, NEEDS_TLS, Submission, Submitted};
+use hostd_gateway::{CallResult, Caller, Mode, Submission, Submitted};
 use hostd_machine::policy::{Action, allows, judge_trigger};
 use hostd_machine::{QueryTime, View};
 use hostd_protocol::{
-    CallError, Command, Consistency, Failure, FailureCode, Health, Once, Principal, Rejection,
-    RejectionCode, Reply, hex,
+    CallError, Consistency, Failure, FailureCode, Health, Once, Rejection, RejectionCode, Reply,
 };
 use hostd_replica::Writer;
-use hostd_schema::{DeliveryKey, ResolvedCall};
-use tokio::time::{Duration, Instant, sleep};
+use hostd_schema::ResolvedCall;
+use tokio::time::{Duration, Instant};
 
-use super::deduplicate::{Proposed, have_ids, must_wait};
+use super::advice::with_hint;
+use super::commands::{Settled, restore_calls, take_commands};
+use super::deduplicate::{Proposed, must_wait};
 use super::query::{Found, Query, SLICE};
-use super::traces::{Place, Spent};
+use super::retry::{retry, tail_length, waited_too_long};
+use super::scan::scan;
+use super::traces::{RanAt, Timing};
+use super::{Core, Read, failure, timeout_of};
 use crate::access::{check_caller, permit_entry};
 use crate::audit;
 use crate::config::DEFAULT_IDENTITY;
-use crate::service::{Service, TIMEOUT, failure, timeout_of};
 
 /// Reads whose rows are fetched ahead. Large replies end a batch early, and the work for the others is lost.
 const PREFETCHED_MAX: usize = 64;
 
-/// The pause before a write that could not run, as during a migration, is proposed again.
-const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// What became of a call that was not refused.
+enum Admission {
+    Admitted,
+    /// Its name means another command now.
+    Replaced,
+}
 
-/// Writes of a pipeline are not proposed again once its replies have this size. The client repeats them.
-const RETRIED_BYTES_MAX: usize = 64 << 20;
-
-impl Service {
-    /// See [`hostd_gateway::Service::submit`].
+impl Core {
+    /// Runs calls in their order, and adds their results to `done`. It ends early when the replies
+    /// are large, and before a call whose plugin was replaced: the caller submits that one anew.
     pub(crate) async fn submit(
         &self,
-        calls: &mut [ResolvedCall],
-        mut submission: Submission<'_>,
-    ) -> Submitted {
-        let mut done = Submitted::with_capacity(0);
-        let is_transaction = matches!(submission.mode, Mode::Transaction(_));
-        if let Err(closed) = self.until_open().await {
-            let count = if is_transaction { 1 } else { calls.len() };
-            done.results.resize(count, Err(closed));
-            let (now, ended) = (
-                Instant::now(),
-                (&*calls, &done.results[..count.min(calls.len())]),
-            );
-            let client = (submission.caller, submission.trace);
-            self.trace(client, ended, (now, now), &Spent::default());
-            return done;
-        }
-        if is_transaction {
-            done.results = Box::pin(self.transact(calls, &submission)).await;
-        }
-        while !is_transaction
-            && done.results.len() < calls.len()
-            && done.reply_bytes < submission.reply_bytes_max
-        {
-            let (first, begun) = (done.results.len(), Instant::now());
-            let rest = &mut calls[first..];
-            let deadline = begun + timeout_of(rest[0].call.timeout_ms);
-            let spent = &mut Spent::default();
-            match self.admit(&mut rest[0], &submission, deadline).await {
+        mut calls: &mut [ResolvedCall],
+        submission: &mut Submission<'_>,
+        done: &mut Submitted,
+    ) {
+        let mut is_replaced = false;
+        while !calls.is_empty() && !is_replaced && done.reply_bytes < submission.reply_bytes_max {
+            let first = done.results.len();
+            let timing = &mut Timing::begin(timeout_of(calls[0].call.timeout_ms));
+            match self.admit(&mut calls[0], submission, timing.deadline).await {
                 Err(refused) => done.results.push(Err(refused)),
-                Ok(()) if rest[0].is_read() => {
-                    self.read(rest, &submission, (begun, deadline), (&mut done, spent))
-                        .await;
+                Ok(Admission::Replaced) => return,
+                Ok(Admission::Admitted) if calls[0].is_read() => {
+                    is_replaced = self.read(calls, submission, timing, done).await;
                 }
-                Ok(()) => {
-                    let count = self.batch_length(rest, &submission);
+                Ok(Admission::Admitted) => {
+                    let count = self.batch_length(calls, submission);
                     let written = self
-                        .write(&mut rest[..count], &submission, deadline, spent)
+                        .write(&mut calls[..count], Settled::default(), submission, timing)
                         .await;
                     if first == 0 {
                         done.results = written;
@@ -89,100 +77,46 @@ impl Service {
                     submission.has_written = true;
                 }
             }
-            self.record(
-                &submission,
-                (&calls[first..], &done.results[first..]),
-                begun,
-                spent,
-            );
+            self.record(submission, calls, &done.results[first..], timing);
+            calls = &mut calls[done.results.len() - first..];
         }
-        for error in done.results.iter_mut().filter_map(|it| it.as_mut().err()) {
-            crate::plugin_logins::as_unauthenticated(error);
-            self.name_slow_command(Some(submission.caller), error);
-        }
-        done
     }
 
-    /// A transaction is one batch, whatever its calls do. It is refused here only for access, or to keep a password or a
-    /// route's oversized body out of the log: the machine decides the rest, on the state that the transaction meets.
-    async fn transact(
-        &self,
-        calls: &mut [ResolvedCall],
-        submission: &Submission<'_>,
-    ) -> Vec<CallResult> {
-        let (caller, begun) = (submission.caller, Instant::now());
-        let deadline = begun + TIMEOUT;
-        for call in calls.iter_mut() {
-            match self.admit(call, submission, deadline).await {
-                Err(error) if audit::is_refusal(&error) => {
-                    self.audit.note(caller, &audit::name(call), Err(&error));
-                    return vec![Err(error)];
-                }
-                Err(error @ CallError::Failed(_)) => return vec![Err(error)],
-                Err(error) if call.may_have_password() || call.has_body_limit() => {
-                    return vec![Err(error)];
-                }
-                _ => {}
-            }
-        }
-        let spent = &mut Spent::default();
-        let mut results = self.write(calls, submission, deadline, spent).await;
-        match &results[0] {
-            Ok(Reply::Ok) => {
-                if let (Place::Logged(first), [_, ..]) = (&mut spent.place, &*spent.fuel) {
-                    first.position += 1;
-                    spent.fuel.remove(0);
-                }
-                self.record(submission, (calls, &results[1..]), begun, spent);
-                return results;
-            }
-            Err(error) if audit::is_refusal(error) => {
-                self.audit.note(caller, "transaction", Err(error));
-            }
-            _ => {}
-        }
-        results.truncate(1);
-        results
-    }
-
-    /// Checks a call. A command or an access rule that is missing may be newer than this node's state, so the node catches up
-    /// and looks again before it refuses. It also catches up for an attempt, which needs the newest hash.
-    #[hostd_planted::site("verify-stale-hash")]
+    /// Checks the first call of a batch. Before it refuses, the node catches up and looks again.
     async fn admit(
         &self,
         call: &mut ResolvedCall,
         submission: &Submission<'_>,
         deadline: Instant,
-    ) -> Result<(), CallError> {
+    ) -> Result<Admission, CallError> {
         let mut checked = check(&self.views.latest(), call, submission);
-        let catches_up = match checked.as_ref().map_err(CallError::code) {
-            Ok(()) => call.takes_passwords(),
-            Err("unknown_command" | "permission_denied") => true,
-            Err("invalid_argument" | "wrong_arity") => call.may_have_password(),
-            Err(_) => false,
-        };
-        if catches_up {
+        if checked.as_ref().is_err_and(may_be_newer) {
             self.replica.read_barrier(deadline).await?;
-            self.resolve_again(call);
+            if self.resolve_again(call) {
+                return Ok(Admission::Replaced);
+            }
             checked = check(&self.views.latest(), call, submission);
         }
-        if let (Err(_), Some(sink)) = (&checked, self.refusal_sink) {
-            sink(&submission.caller.identity, call, &self.views.latest());
+        checked.map_err(|error| self.refusal(call, submission.caller, error))?;
+        Ok(Admission::Admitted)
+    }
+
+    /// The error for a call that is refused before it runs.
+    pub(crate) fn refusal(
+        &self,
+        call: &ResolvedCall,
+        caller: &Caller,
+        error: CallError,
+    ) -> CallError {
+        if let Some(sink) = self.refusal_sink {
+            sink(&caller.identity, call, &self.views.latest());
         }
-        let checked = checked.map_err(|error| self.with_hint(call, error));
-        if let Err(CallError::Rejected(rejection)) = &checked
-            && let Some(Credential::Signature(..)) = submission.caller.credential
-        {
-            let view = self.views.latest();
-            view.log_refusal(&call.call, &submission.caller.identity, rejection);
-        }
-        checked
+        with_hint(&self.views, call, error)
     }
 
     /// How many calls go through the log together with the first one, which writes.
     fn batch_length(&self, calls: &[ResolvedCall], submission: &Submission<'_>) -> usize {
-        // A password can take long, and be refused by itself.
-        if calls.len() == 1 || calls[0].takes_passwords() {
+        if calls.len() == 1 {
             return 1;
         }
         let view = self.views.latest();
@@ -193,7 +127,6 @@ impl Service {
             let command = call.spec().map(Arc::as_ptr);
             let is_repeat = command.is_some() && replace(&mut permitted, command) == command;
             (takes_reads || !call.is_read())
-                && !call.takes_passwords()
                 && (is_repeat || check_command(&view, call, submission.caller).is_ok())
                 && check_call(&view, call, submission).is_ok()
         };
@@ -203,57 +136,36 @@ impl Service {
     /// Sends calls through the log, in their order and with nothing between them. The leader answers the reads among them
     /// from snapshots that it takes while it applies the writes.
     #[hostd_planted::site("ack-unknown")]
-    async fn write(
+    pub(crate) async fn write(
         &self,
         calls: &mut [ResolvedCall],
+        mut settled: Settled,
         submission: &Submission<'_>,
-        deadline: Instant,
-        spent: &mut Spent,
+        timing: &mut Timing,
     ) -> Vec<CallResult> {
-        let (caller, mode) = (submission.caller, &submission.mode);
-        let mut sealed = Vec::new();
-        if calls.iter().any(ResolvedCall::takes_passwords) {
-            let begun = Instant::now();
-            let hashed = Box::pin(self.seal(calls, submission, deadline)).await;
-            spent.queue = begun.elapsed();
-            match hashed {
-                Ok(all) => sealed = all,
-                Err(refused) => return vec![Err(refused); calls.len()],
-            }
-        }
-        let (mut commands, is_read) =
-            take_commands(calls, caller, mode, Self::delivery_key(caller).as_ref());
-        for call in &mut sealed {
-            call.exchange(&mut commands);
-        }
+        let (caller, mode, deadline) = (submission.caller, &submission.mode, timing.deadline);
+        let (commands, is_read) = take_commands(calls, &mut settled, submission);
         let client = Writer::new(self.visitor(caller));
         let proposed = if let Err(refused) = self.confirm_credential(caller, deadline).await {
             vec![Err(refused); commands.len()]
         } else {
             let (writer, is_attempt) = (Some(&client), matches!(mode, Mode::Attempt));
             let mut proposed = self
+                .deduplicator
                 .propose_once(&commands, &is_read, writer, is_attempt, deadline)
                 .await;
             if proposed.iter().any(must_wait) {
-                let proposed = &mut proposed;
-                if have_ids(&commands) {
-                    Box::pin(self.retry_each(&commands, proposed, writer, deadline)).await;
-                } else {
-                    let retry =
-                        self.retry_tail(&commands, &is_read, mode, proposed, writer, deadline);
-                    Box::pin(retry).await;
-                }
+                let results = &mut proposed;
+                let retried = retry(self, &commands, &is_read, mode, results, writer, deadline);
+                Box::pin(retried).await;
             }
             proposed
         };
-        for call in &mut sealed {
-            call.exchange(&mut commands);
-        }
-        restore_calls(calls, commands);
+        restore_calls(calls, &mut settled, commands);
         let cost = client.into_cost();
-        spent.queue += cost.queue;
-        (spent.plugin, spent.fuel, spent.place) =
-            (cost.plugin, cost.fuel, Place::Logged(cost.first));
+        timing.queue += cost.queue;
+        (timing.plugin, timing.fuel, timing.ran_at) =
+            (cost.plugin, cost.fuel, RanAt::Log(cost.first));
         let mut results = self.results(calls, proposed);
         let not_logged = tail_length(&results, &is_read, was_not_logged);
         if is_read[is_read.len() - not_logged..].contains(&true) {
@@ -267,75 +179,11 @@ impl Service {
         results
     }
 
-    /// The request id of a webhook's delivery; `None` for other callers.
-    fn delivery_key(caller: &Caller) -> Option<Once> {
-        let Some(Credential::Signature(content, id)) = &caller.credential else {
-            return None;
-        };
-        let id = id.map(|id| hex(&id));
-        let key = DeliveryKey {
-            content: &hex(content),
-            id: id.as_deref(),
-        };
-        Some(Once::Key(key.to_string()))
-    }
-
-    /// Proposes a transaction or the end of a pipeline again while it must wait. No write runs after a later one.
-    async fn retry_tail(
-        &self,
-        commands: &[Command],
-        is_read: &[bool],
-        mode: &Mode,
-        proposed: &mut Vec<Proposed>,
-        writer: Option<&Writer>,
-        deadline: Instant,
-    ) {
-        let is_attempt = matches!(mode, Mode::Attempt);
-        loop {
-            let again = match mode {
-                Mode::Transaction(_) if proposed.first().is_some_and(must_wait) => proposed.len(),
-                Mode::Transaction(_) => 0,
-                _ => tail_length(proposed, is_read, must_wait),
-            };
-            if again == 0 || !may_retry(proposed, deadline) {
-                return;
-            }
-            let first = proposed.len() - again;
-            proposed.truncate(first);
-            sleep(RETRY_PAUSE).await;
-            let (commands, is_read) = (&commands[first..], &is_read[first..]);
-            let round = self.propose_once(commands, is_read, writer, is_attempt, deadline);
-            proposed.extend(round.await);
-        }
-    }
-
-    /// Proposes calls with request ids again while they must wait, wherever they are in their batch. The size of the other
-    /// replies does not end that, because the client has sent each call by itself.
-    async fn retry_each(
-        &self,
-        commands: &[Command],
-        proposed: &mut [Proposed],
-        writer: Option<&Writer>,
-        deadline: Instant,
-    ) {
-        while is_retried_here(proposed) && Instant::now() + RETRY_PAUSE < deadline {
-            sleep(RETRY_PAUSE).await;
-            let again: Vec<_> = commands
-                .iter()
-                .zip(&*proposed)
-                .filter(|(_, result)| must_wait(result))
-                .map(|(command, _)| command.clone())
-                .collect();
-            let round = self.replica.propose(&again, writer, true, deadline).await;
-            replace_waiting(proposed, round);
-        }
-    }
-
-    /// The address of a visitor: a client that has not logged in, and that the access rules restrict.
+    /// The address of a visitor: an anonymous client that the access rules restrict.
     fn visitor(&self, caller: &Caller) -> Option<IpAddr> {
         let is_visitor = caller.credential.is_none()
             && &*caller.identity == DEFAULT_IDENTITY
-            && !self.logins.needs_password()
+            && !self.has_auth
             && !allows(
                 self.views.latest().policy(),
                 DEFAULT_IDENTITY,
@@ -344,23 +192,27 @@ impl Service {
         is_visitor.then(|| caller.network())
     }
 
-    /// Answers the reads at the start of `calls` on this node, after one read barrier for all. It ends early when the replies
-    /// are large, or before a call that must be admitted anew.
-    async fn read(
+    /// Answers the reads at the start of `calls` on this node, after one read barrier for all. It
+    /// ends early when the replies are large, or before a call that must be admitted anew. Returns
+    /// whether that call's plugin was replaced.
+    pub(crate) async fn read(
         &self,
         calls: &mut [ResolvedCall],
         submission: &Submission<'_>,
-        (begun, deadline): (Instant, Instant),
-        (done, spent): (&mut Submitted, &mut Spent),
-    ) {
+        timing: &mut Timing,
+        done: &mut Submitted,
+    ) -> bool {
         let count = calls.iter().take_while(|call| call.is_read()).count();
         let consistency = calls[0].call.consistency;
         if consistency == Consistency::Linearizable
-            && let Err(failure) = self.read_barrier(deadline, submission.has_written).await
+            && let Err(failure) = self
+                .read_barrier(timing.deadline, submission.has_written)
+                .await
         {
             let length = done.results.len() + count;
-            spent.consensus = begun.elapsed();
-            return done.results.resize(length, Err(failure.into()));
+            timing.consensus = timing.begun.elapsed();
+            done.results.resize(length, Err(failure.into()));
+            return false;
         }
         done.results.reserve(count);
         if count > 1 {
@@ -370,17 +222,17 @@ impl Service {
         // All have the same time, so at most one entry is logged for it.
         let time = self.read_time(consistency);
         let mut resumed = Instant::now();
-        (spent.consensus, spent.place) = (resumed - begun, Place::Read(0));
-        spent.fuel.reserve(count);
+        (timing.consensus, timing.ran_at) = (resumed - timing.begun, RanAt::View(0));
+        timing.fuel.reserve(count);
         for (position, call) in calls[..count].iter_mut().enumerate() {
             if done.reply_bytes >= submission.reply_bytes_max {
-                return;
+                break;
             }
             if position > 0 && resumed.elapsed() > SLICE {
                 tokio::task::yield_now().await;
                 resumed = Instant::now();
             }
-            let found = self.query(submission, call, (time, deadline), spent).await;
+            let found = self.query(submission, call, time, timing).await;
             let fuel = found.as_ref().map_or(0, |it| it.fuel);
             let mut result = found.and_then(|found| {
                 done.is_json = found.is_json;
@@ -390,17 +242,18 @@ impl Service {
             if let Err(error) = &result {
                 let was_replaced = may_be_outdated(error) && self.resolve_again(call);
                 if was_replaced || (position > 0 && may_be_outdated(error)) {
-                    return;
+                    return was_replaced;
                 }
-                let scan = Box::pin(self.scan(call, error, submission, &mut done.revision));
+                let scan = Box::pin(scan(self, call, error, submission, &mut done.revision));
                 result = scan.await.unwrap_or(result);
             }
-            spent.place = Place::Read(done.revision);
-            spent.fuel.push(fuel);
+            timing.ran_at = RanAt::View(done.revision);
+            timing.fuel.push(fuel);
             done.reply_bytes += result.as_ref().map_or(0, Reply::size_bytes);
             done.results
-                .push(result.map_err(|error| self.with_hint(call, error)));
+                .push(result.map_err(|error| with_hint(&self.views, call, error)));
         }
+        false
     }
 
     /// Answers the reads between writes that were not logged, as on a full disk.
@@ -412,20 +265,21 @@ impl Service {
         deadline: Instant,
     ) {
         let barrier = self.read_barrier(deadline, has_written).await;
-        let (time, spent) = (
-            self.read_time(Consistency::Linearizable),
-            &mut Spent::default(),
-        );
+        let time = self.read_time(Consistency::Linearizable);
+        let timing = &mut Timing {
+            deadline,
+            ..Timing::begin(Duration::ZERO)
+        };
         for (call, result) in calls.into_iter().filter(|(call, _)| call.is_read()) {
             let found = match &barrier {
                 Ok(()) => {
-                    self.query(&Submission::new(caller), call, (time, deadline), spent)
+                    self.query(&Submission::new(caller), call, time, timing)
                         .await
                 }
                 Err(failure) => Err(failure.clone().into()),
             };
             let found = found.and_then(|found| Ok(found.outcome?));
-            *result = found.map_err(|error| self.with_hint(call, error));
+            *result = found.map_err(|error| with_hint(&self.views, call, error));
         }
     }
 
@@ -461,12 +315,13 @@ impl Service {
         &self,
         submission: &Submission<'_>,
         call: &ResolvedCall,
-        (mut time, deadline): (QueryTime, Instant),
-        spent: &mut Spent,
+        mut time: QueryTime,
+        timing: &mut Timing,
     ) -> Result<Found, CallError> {
-        let (caller, json_form) = (submission.caller, submission.json_form);
+        let (caller, json_form, deadline) =
+            (submission.caller, submission.json_form, timing.deadline);
         self.check_credential(caller)?;
-        self.refuse_while_quarantined()?;
+        self.gate.refuse_while_quarantined()?;
         let mut query = Query::of(caller, &call.call, deadline);
         query.submission = Some(submission);
         // The sink looks into the reply.
@@ -474,11 +329,11 @@ impl Service {
         loop {
             let latest = || self.views.latest();
             if let Some(found) = query
-                .run((time, latest), &self.lanes, &mut spent.queue)
+                .run(time, latest, &self.lanes, &mut timing.queue)
                 .await?
             {
                 if let Some(sink) = &self.read_sink {
-                    sink(&crate::service::Read {
+                    sink(&Read {
                         caller,
                         call: &call.call,
                         outcome: &found.outcome,
@@ -494,7 +349,7 @@ impl Service {
             // that a read saw as expired stays expired under the next leader.
             let begun = Instant::now();
             let logged = self.replica.log_time(deadline).await;
-            spent.consensus += begun.elapsed();
+            timing.consensus += begun.elapsed();
             logged?;
             time = QueryTime::OfView;
         }
@@ -511,7 +366,7 @@ impl Service {
     }
 
     /// Resolves a call on the newest view. Returns whether it has another command now.
-    fn resolve_again(&self, call: &mut ResolvedCall) -> bool {
+    pub(crate) fn resolve_again(&self, call: &mut ResolvedCall) -> bool {
         let before = call.spec().cloned();
         let view = self.views.latest();
         let (plugin, name) = (call.call.plugin.as_deref(), &call.call.command);
@@ -533,26 +388,28 @@ impl Service {
                     (Some(_), Err(rejection)) if rejection.code == RejectionCode::Migrating => {
                         Err(waited_too_long(rejection).into())
                     }
-                    (Some(call), Err(rejection)) => Err(self.with_hint(call, rejection.into())),
+                    (Some(call), Err(rejection)) => {
+                        Err(with_hint(&self.views, call, rejection.into()))
+                    }
                 });
         results.collect()
     }
 
     /// Counts calls that have ended, traces failed and slow ones, and writes refused ones to the audit log.
-    fn record(
+    pub(crate) fn record(
         &self,
         submission: &Submission<'_>,
-        (calls, results): (&[ResolvedCall], &[CallResult]),
-        begun: Instant,
-        spent: &mut Spent,
+        calls: &[ResolvedCall],
+        results: &[CallResult],
+        timing: &mut Timing,
     ) {
-        let (caller, now) = (submission.caller, Instant::now());
+        let (caller, begun, now) = (submission.caller, timing.begun, Instant::now());
         self.calls.count(calls, results, now - begun);
         // One part is what the others leave, so that cheap calls read no further clock.
-        let rest = (now - begun).saturating_sub(spent.queue + spent.consensus + spent.plugin);
-        match spent.place {
-            Place::Read(_) => spent.plugin = rest,
-            _ => spent.consensus += rest,
+        let rest = (now - begun).saturating_sub(timing.queue + timing.consensus + timing.plugin);
+        match timing.ran_at {
+            RanAt::View(_) => timing.plugin = rest,
+            _ => timing.consensus += rest,
         }
         // A client library tries each command as a read, until it learns from this error that the command writes.
         let is_probe = matches!((&submission.mode, calls, results), (Mode::ReadOnly, [call], [Err(error)])
@@ -560,17 +417,10 @@ impl Service {
         if is_probe {
             return;
         }
-        self.trace(
-            (caller, submission.trace),
-            (calls, results),
-            (begun, now),
-            spent,
-        );
-        // No person reads the answer to a delivery.
-        let is_delivery = matches!(caller.credential, Some(Credential::Signature(..)));
+        self.tracer.trace(submission, calls, results, timing, now);
         for (call, result) in calls.iter().zip(results) {
             if let Err(error) = result
-                && (audit::is_refusal(error) || (is_delivery && error.code() == "no_space"))
+                && audit::is_refusal(error)
             {
                 self.audit.note(caller, &audit::name(call), Err(error));
             }
@@ -590,12 +440,13 @@ pub(crate) fn check(
 }
 
 /// The checks that are the same for all calls of one command by one client.
-fn check_command(view: &View, call: &ResolvedCall, caller: &Caller) -> Result<(), CallError> {
+pub(crate) fn check_command(
+    view: &View,
+    call: &ResolvedCall,
+    caller: &Caller,
+) -> Result<(), CallError> {
     check_caller(view, caller)?;
-    // The refusal of a delivery's command names the rule that it needs.
-    if !matches!(caller.credential, Some(Credential::Signature(..))) {
-        permit_entry(view.policy(), &caller.identity)?;
-    }
+    permit_entry(view.policy(), caller)?;
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     let claims = caller.claims.as_deref();
     judge_trigger(
@@ -616,9 +467,6 @@ fn check_call(
     let (caller, arguments) = (submission.caller, &call.call.arguments);
     let command = call.command.as_ref().map_err(Rejection::clone)?;
     view.authorize(&caller.identity, &command.spec, arguments)?;
-    if caller.is_cleartext && call.takes_passwords() {
-        return Err(Rejection::new(RejectionCode::PermissionDenied, NEEDS_TLS).into());
-    }
     command
         .spec
         .check_sizes(arguments, command.arguments_bytes_max)?;
@@ -630,11 +478,13 @@ fn check_call(
     if matches!(submission.mode, Mode::ReadOnly) && !call.is_read() {
         return Err(Rejection::new(RejectionCode::ReadOnly, "the command writes").into());
     }
-    let is_logged = !call.is_read() || matches!(submission.mode, Mode::Transaction(_));
-    if is_logged && call.may_have_password() {
-        view.passwords().find(command, arguments)?;
-    }
     Ok(())
+}
+
+/// Whether a call was refused for lack of a command or an access rule. Either may be newer than
+/// this node's state.
+pub(crate) fn may_be_newer(refusal: &CallError) -> bool {
+    matches!(refusal.code(), "unknown_command" | "permission_denied")
 }
 
 /// Whether a read may have failed because its plugin or the access rules have changed since it was admitted.
@@ -644,154 +494,9 @@ pub(crate) fn may_be_outdated(error: &CallError) -> bool {
         if matches!(rejection.code, PermissionDenied | ReadOnly | UnknownCommand))
 }
 
-/// The commands for the log, and which of them are reads that need not be logged. They hold the names and arguments of the
-/// calls until [`restore_calls`], so that nothing is copied.
-fn take_commands(
-    calls: &mut [ResolvedCall],
-    caller: &Caller,
-    mode: &Mode,
-    delivery_key: Option<&Once>,
-) -> (Vec<Command>, Vec<bool>) {
-    let mut commands = Vec::with_capacity(calls.len() + 1);
-    let mut is_read = Vec::with_capacity(calls.len() + 1);
-    if let Mode::Transaction(watched) = mode {
-        let count = u32::try_from(calls.len()).unwrap_or(u32::MAX);
-        commands.push(Command::transaction(
-            caller.identity.to_string(),
-            count,
-            watched.clone(),
-        ));
-        is_read.push(false);
-    }
-    let principal = Principal::new(&caller.identity, caller.claims.as_deref());
-    for (principal, resolved) in std::iter::repeat_n(principal, calls.len()).zip(calls) {
-        is_read.push(resolved.is_read() && !matches!(mode, Mode::Transaction(_)));
-        let call = &mut resolved.call;
-        commands.push(Command::Call {
-            principal,
-            plugin: call.plugin.take(),
-            command: take(&mut call.command),
-            arguments: take(&mut call.arguments),
-            once: match (delivery_key, mode) {
-                (Some(key), _) => Some(key.clone()),
-                (_, Mode::Attempt) => call.once.clone().map(Once::into_attempt),
-                _ => call.once.clone(),
-            },
-        });
-    }
-    (commands, is_read)
-}
-
-fn restore_calls(calls: &mut [ResolvedCall], commands: Vec<Command>) {
-    for (resolved, lent) in calls.iter_mut().rev().zip(commands.into_iter().rev()) {
-        if let Command::Call {
-            plugin,
-            command,
-            arguments,
-            ..
-        } = lent
-        {
-            let call = &mut resolved.call;
-            (call.plugin, call.command, call.arguments) = (plugin, command, arguments);
-        }
-    }
-}
-
-/// Whether this node retries the calls with request ids that must wait. Answers that are ready do not wait for a migration,
-/// which may outlast their deadline: the other calls end with `timeout`, and their client repeats them.
-fn is_retried_here(proposed: &[Proposed]) -> bool {
-    let is_busy =
-        |result: &Proposed| matches!(result, Ok(Err(it)) if it.code == RejectionCode::Busy);
-    proposed.iter().all(must_wait) || proposed.iter().any(is_busy)
-}
-
-/// Replaces the results of the calls with request ids that had to wait by those of their next `round`.
-fn replace_waiting(proposed: &mut [Proposed], round: Vec<Proposed>) {
-    let waiting = proposed.iter_mut().filter(|result| must_wait(result));
-    for (result, next) in waiting.zip(round) {
-        *result = match (&*result, next) {
-            // No session remembers a call that had to wait, so an earlier copy of it may still run.
-            (Ok(Err(reason)), Err(_)) => Err(waited_too_long(reason.clone())),
-            (_, next) => next,
-        };
-    }
-}
-
-fn may_retry(proposed: &[Proposed], deadline: Instant) -> bool {
-    let replies = proposed.iter().flatten().flatten();
-    Instant::now() + RETRY_PAUSE < deadline
-        && replies.map(Reply::size_bytes).sum::<usize>() <= RETRIED_BYTES_MAX
-}
-
-/// The error for a write that has waited for a migration until its deadline.
-fn waited_too_long(rejection: Rejection) -> Failure {
-    Failure::new(FailureCode::Timeout, rejection.message)
-}
-
-/// The length of the longest tail that starts with a write, and in which `such` is true of every write.
-fn tail_length<T>(results: &[T], is_read: &[bool], such: impl Fn(&T) -> bool) -> usize {
-    let mut length = 0;
-    let from_the_end = results.iter().zip(is_read).rev();
-    for (behind, (result, is_read)) in from_the_end.enumerate() {
-        match (*is_read, such(result)) {
-            (true, _) => {}
-            (false, true) => length = behind + 1,
-            (false, false) => break,
-        }
-    }
-    length
-}
-
 /// Whether it is certain that a write was not logged.
 fn was_not_logged(result: &CallResult) -> bool {
     use FailureCode::{NoLeader, NoQuorum, NoSpace, Overloaded};
     matches!(result, Err(CallError::Failed(failure))
         if matches!(failure.code, NoLeader | NoQuorum | NoSpace | Overloaded))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn writes_are_tried_again_with_the_reads_after_them() {
-        // W and R are calls that were done, w and r those that were not.
-        let again = |ended: &str| {
-            let ended: Vec<char> = ended.chars().collect();
-            let is_read: Vec<_> = ended.iter().map(|one| "rR".contains(*one)).collect();
-            tail_length(&ended, &is_read, |one| *one == 'w')
-        };
-        assert_eq!(again("WRW"), 0);
-        assert_eq!(again("WRWR"), 0);
-        assert_eq!(again("WRwRw"), 3);
-        assert_eq!(again("WRwrwR"), 4);
-        assert_eq!(
-            again("wRWrw"),
-            1,
-            "never past a write that has taken effect"
-        );
-        assert_eq!(again("wr"), 2);
-    }
-
-    #[test]
-    fn an_answer_does_not_wait_for_the_migration_that_another_call_needs() {
-        let refused = |code| -> Proposed { Ok(Err(Rejection::new(code, "later"))) };
-        let migrating = || refused(RejectionCode::Migrating);
-        assert!(is_retried_here(&[migrating(), migrating()]));
-        assert!(!is_retried_here(&[Ok(Ok(Reply::Ok)), migrating()]));
-        assert!(is_retried_here(&[
-            Ok(Ok(Reply::Ok)),
-            refused(RejectionCode::Busy)
-        ]));
-    }
-
-    #[test]
-    fn only_calls_that_had_to_wait_get_new_results_and_a_failed_retry_is_uncertain() {
-        let busy = Rejection::new(RejectionCode::Busy, "busy");
-        let done = |number| -> Proposed { Ok(Ok(Reply::Integer(number))) };
-        let mut proposed = [Ok(Err(busy.clone())), done(1), Ok(Err(busy.clone()))];
-        let no_leader = Err(Failure::new(FailureCode::NoLeader, ""));
-        replace_waiting(&mut proposed, vec![done(2), no_leader]);
-        assert_eq!(proposed, [done(2), done(1), Err(waited_too_long(busy))]);
-    }
 }

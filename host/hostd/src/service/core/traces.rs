@@ -2,61 +2,98 @@
 
 use std::time::Duration;
 
-use hostd_gateway::{CallResult, Caller, Trace};
+use hostd_gateway::{CallResult, Caller, Submission, Trace};
 use hostd_protocol::cause::Unavailable;
 use hostd_protocol::traces::{Line, OK};
 use hostd_protocol::{CallError, FailureCode, RejectionCode, Revision};
+use hostd_replica::Replica;
 use hostd_schema::ResolvedCall;
 use tokio::time::{Instant, timeout};
 
-use crate::audit::traces::{date, is_crash};
-use crate::service::Service;
+use super::shedding::Shed;
+use crate::audit::traces::{TraceLog, date, is_crash};
+use crate::config::{NodeConfig, plugins::SLOW_REQUEST};
 
 /// How long the line of a crashed write waits for a follower to apply the write, which tells the place.
 const APPLY_WAIT: Duration = Duration::from_secs(1);
 
-/// What a batch of calls has cost.
-#[derive(Default)]
-pub(crate) struct Spent {
+/// When a batch of calls has begun and must end, and what it has cost.
+pub(crate) struct Timing {
+    pub(crate) begun: Instant,
+    pub(crate) deadline: Instant,
     pub(crate) queue: Duration,
-    pub(crate) consensus: Duration,
-    pub(crate) plugin: Duration,
+    pub(super) consensus: Duration,
+    pub(super) plugin: Duration,
     /// Of each call that has run on this node, or else of each that was logged.
     pub(crate) fuel: Vec<u64>,
-    pub(crate) place: Place,
+    pub(crate) ran_at: RanAt,
+}
+
+impl Timing {
+    pub(crate) fn begin(timeout: Duration) -> Self {
+        let begun = Instant::now();
+        Self {
+            begun,
+            deadline: begun + timeout,
+            queue: Duration::ZERO,
+            consensus: Duration::ZERO,
+            plugin: Duration::ZERO,
+            fuel: Vec::new(),
+            ran_at: RanAt::Nowhere,
+        }
+    }
 }
 
 /// Where the calls of a batch have run.
-#[derive(Clone, Copy, Default)]
-pub(crate) enum Place {
-    #[default]
+#[derive(Clone, Copy)]
+pub(crate) enum RanAt {
     Nowhere,
     /// On the state at this log index.
-    Read(u64),
+    View(u64),
     /// In the log, from this revision on.
-    Logged(Revision),
+    Log(Revision),
 }
 
-impl Service {
+/// Makes the lines of this node's requests.
+pub(crate) struct Tracer {
+    replica: Replica,
+    log: TraceLog,
+    /// A request that takes this long leaves a trace.
+    slow_request: Duration,
+    pub(crate) shed: Shed,
+}
+
+impl Tracer {
+    pub(super) fn new(replica: Replica, config: &NodeConfig, log: TraceLog) -> Self {
+        Self {
+            replica,
+            log,
+            slow_request: config.plugins.slow_request.unwrap_or(SLOW_REQUEST),
+            shed: Shed::default(),
+        }
+    }
+
     /// Leaves a line for each call of a batch that has failed, or for all if the request was slow.
     pub(crate) fn trace(
         &self,
-        (caller, request): (&Caller, Option<&Trace>),
-        (calls, results): (&[ResolvedCall], &[CallResult]),
-        (begun, now): (Instant, Instant),
-        spent: &Spent,
+        submission: &Submission<'_>,
+        calls: &[ResolvedCall],
+        results: &[CallResult],
+        timing: &Timing,
+        now: Instant,
     ) {
+        let (caller, request, begun) = (submission.caller, submission.trace, timing.begun);
         let is_slow = now - request.map_or(begun, |it| it.begun) >= self.slow_request;
         if !is_slow && results.iter().all(Result::is_ok) {
             return;
         }
         // The reads between writes are not logged, except in a transaction.
-        let all_have_fuel = spent.fuel.len() == results.len();
+        let all_have_fuel = timing.fuel.len() == results.len();
         let writes = calls[..results.len()]
             .iter()
             .filter(|it| !it.is_read())
             .count();
-        let mut numbers = (0..).take_while(|_| all_have_fuel || writes == spent.fuel.len());
+        let mut numbers = (0..).take_while(|_| all_have_fuel || writes == timing.fuel.len());
         for (call, result) in calls.iter().zip(results) {
             let number: Option<u32> = (all_have_fuel || !call.is_read())
                 .then(|| numbers.next())
@@ -69,36 +106,36 @@ impl Service {
                 None if !is_slow || blocks() => continue,
                 _ => {}
             }
-            let fuel = number.map_or(0, |it| spent.fuel[it as usize]);
+            let fuel = number.map_or(0, |it| timing.fuel[it as usize]);
             let own = Trace::begin();
             let Some(mut line) = self.begin_line(request.unwrap_or(&own), caller, call, error)
             else {
                 continue;
             };
-            let write = match (spent.place, number) {
-                (Place::Logged(first), Some(number)) => Some(Revision {
+            let write = match (timing.ran_at, number) {
+                (RanAt::Log(first), Some(number)) => Some(Revision {
                     position: first.position + number,
                     ..first
                 }),
                 _ => None,
             };
-            line.revision = match spent.place {
-                Place::Read(index) if result.is_ok() || fuel > 0 => Some(index.to_string()),
+            line.revision = match timing.ran_at {
+                RanAt::View(index) if result.is_ok() || fuel > 0 => Some(index.to_string()),
                 _ => write.map(|it| it.to_string()),
             };
             line.fuel = fuel;
-            let all_fuel: u64 = spent.fuel.iter().sum();
+            let all_fuel: u64 = timing.fuel.iter().sum();
             let share = if all_fuel == 0 {
                 1.0
             } else {
                 fuel as f64 / all_fuel as f64
             };
-            let plugin = spent.plugin.mul_f64(share);
+            let plugin = timing.plugin.mul_f64(share);
             let request = request.filter(|_| !blocks());
             line.duration_ms = milliseconds(now - request.map_or(begun, |it| it.begun));
-            line.queue_ms = milliseconds(spent.queue + spent.plugin.saturating_sub(plugin));
+            line.queue_ms = milliseconds(timing.queue + timing.plugin.saturating_sub(plugin));
             line.consensus_ms =
-                milliseconds(spent.consensus + request.map_or(Duration::ZERO, Trace::barrier));
+                milliseconds(timing.consensus + request.map_or(Duration::ZERO, Trace::barrier));
             line.plugin_ms = milliseconds(plugin);
             self.end_line(line, write);
         }
@@ -131,7 +168,7 @@ impl Service {
         {
             line.duration_ms = milliseconds(trace.begun.elapsed());
             line.consensus_ms = milliseconds(trace.barrier());
-            self.audit.traces.write(line);
+            self.log.write(line);
         }
     }
 
@@ -180,7 +217,9 @@ impl Service {
         outcome: &str,
     ) -> Option<Line> {
         let (node, time) = (self.replica.id(), self.replica.date());
-        let is_allowed = (self.audit.traces).allows(caller.key(), (command, outcome), (node, time));
+        let is_allowed = self
+            .log
+            .allows(caller.key(), (command, outcome), (node, time));
         is_allowed.then(|| {
             let mut line = Line::default();
             (line.time, line.id, line.node) = (date(time), trace.id().to_owned(), node);
@@ -193,9 +232,9 @@ impl Service {
     /// Writes a line. That of a crash first gets its place from the plugin's log, which does not outlast a restart.
     fn end_line(&self, mut line: Line, write: Option<Revision>) {
         if !is_crash(&line.outcome) {
-            return self.audit.traces.write(line);
+            return self.log.write(line);
         }
-        let (traces, views) = (self.audit.traces.clone(), self.views.clone());
+        let (traces, views) = (self.log.clone(), self.replica.views());
         let mut applied = self.replica.applied();
         tokio::spawn(async move {
             if let Some(revision) = write {

@@ -12,10 +12,12 @@ use parking_lot::MutexGuard;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant, sleep_until, timeout};
 
+use super::super::core::advice::with_hint;
 use super::super::core::lanes::{Reader, crashed};
 use super::super::core::query::SLICE;
-use super::super::core::submit::{check, may_be_outdated};
-use super::super::{Read, Service, failure};
+use super::super::core::submit::may_be_outdated;
+use super::super::core::{Core, Read, failure};
+use super::super::passwords::check;
 use super::registry::{Id, Registry, Source, Task};
 use super::run::{Identity, QueryKey, Run, RunSender, revision_of};
 use super::throttle::{RUN_FUEL, Throttle};
@@ -35,7 +37,8 @@ const UPDATE_BYTES_MAX: usize = 32 << 20;
 
 /// A connection in the registry, until it is dropped.
 pub(super) struct Connection {
-    service: Arc<Service>,
+    core: Arc<Core>,
+    live: LiveQueries,
     id: Id,
     caller: Caller,
     identity: Identity,
@@ -74,7 +77,7 @@ impl Subscriptions for Connection {
             if !self.registry().has_subscriptions(self.id) {
                 return Ok(());
             }
-            let replica = &self.service.replica;
+            let replica = &self.core.replica;
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
             let behind = self.registry().raise_floor(self.id);
             if let Some((revision, mut sent)) = behind {
@@ -88,16 +91,17 @@ impl Subscriptions for Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        self.live().close(self.id);
+        self.live.close(self.id);
     }
 }
 
 impl Connection {
-    pub(super) fn open(service: &Service, caller: &Caller) -> Self {
+    pub(super) fn open(core: &Arc<Core>, live: &LiveQueries, caller: &Caller) -> Self {
         let wake = Arc::<Notify>::default();
         Self {
-            id: service.live.open(&service.replica, Arc::clone(&wake)),
-            service: Arc::new(service.clone()),
+            id: live.open(&core.replica, Arc::clone(&wake)),
+            core: Arc::clone(core),
+            live: live.clone(),
             caller: caller.clone(),
             identity: Identity::of(caller),
             wake,
@@ -105,12 +109,8 @@ impl Connection {
         }
     }
 
-    fn live(&self) -> &LiveQueries {
-        &self.service.live
-    }
-
     fn registry(&self) -> MutexGuard<'_, Registry> {
-        self.live().registry()
+        self.live.registry()
     }
 
     /// Waits until some reply has changed.
@@ -133,19 +133,19 @@ impl Connection {
         if let Some(end) = throttle.pause() {
             sleep_until(end).await;
         }
-        let replica = &self.service.replica;
+        let replica = &self.core.replica;
         let reruns_alone = self.registry().reruns_alone(self.id);
         let mut turn = None;
         if reruns_alone {
-            turn = Some(self.live().0.turns.take(self.caller.key()).await);
+            turn = Some(self.live.0.turns.take(self.caller.key()).await);
         }
         let prepared = self.registry().prepare(self.id);
-        self.service.until_open().await?;
-        if prepared.1 {
+        self.core.gate.until_open().await?;
+        if prepared.needs_barrier {
             turn = None;
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }
-        self.service.refuse_while_quarantined()?;
+        self.core.gate.refuse_while_quarantined()?;
         let (view, tasks) = self.registry().begin(self.id, prepared);
         let (mut results, mut fuel, mut bytes) = (Vec::new(), 0, 0);
         let (mut needs_time, mut resumed) = (false, Instant::now());
@@ -160,7 +160,7 @@ impl Connection {
                 continue;
             };
             self.trace(&trace, task, &result);
-            if !prepared.1 && result.as_ref().is_err_and(may_be_outdated) {
+            if !prepared.needs_barrier && result.as_ref().is_err_and(may_be_outdated) {
                 // The command or the rule may be newer than this node's state, so it catches up before it refuses.
                 self.registry().fence(self.id);
             }
@@ -173,7 +173,7 @@ impl Connection {
                     bytes += summary.bytes;
                 }
             }
-            if let (Some(sink), Ok(run)) = (&self.service.read_sink, &result) {
+            if let (Some(sink), Ok(run)) = (&self.core.read_sink, &result) {
                 sink(&Read {
                     caller: &self.caller,
                     call: &task.key.call(),
@@ -198,7 +198,7 @@ impl Connection {
         } else {
             self.registry().finish(self.id, &tasks, results)
         };
-        self.live().reschedule();
+        self.live.reschedule();
         let replies = news.into_iter();
         Ok(LiveUpdate {
             revision: revision_of(&view),
@@ -218,7 +218,7 @@ impl Connection {
     ) -> Result<Option<Run>, CallError> {
         self.permit(&task.key)?;
         // The long lane has turns of its own.
-        let _turn = turn.filter(|_| task.key.history(&self.service.lanes).budget() != Budget::Full);
+        let _turn = turn.filter(|_| task.key.history(&self.core.lanes).budget() != Budget::Full);
         loop {
             let source = self.registry().source(task.subscription, view);
             let run = match source {
@@ -266,13 +266,15 @@ impl Connection {
             Ok(Err(rejection)) if is_crash(rejection.code.as_str()) => rejection.clone().into(),
             Ok(_) => return,
         };
-        let call = resolve(&self.service.views.latest(), &task.key);
-        self.service.trace_live(trace, &self.caller, &call, &error);
+        let call = resolve(&self.core.views.latest(), &task.key);
+        self.core
+            .tracer
+            .trace_live(trace, &self.caller, &call, &error);
     }
 
     /// Checks this client's call as any other read, on the newest access rules. A shared run is not enough for that.
     fn permit(&self, key: &QueryKey) -> Result<(), CallError> {
-        let view = self.service.views.latest();
+        let view = self.core.views.latest();
         let call = resolve(&view, key);
         let submission = Submission {
             mode: Mode::ReadOnly,
@@ -280,12 +282,12 @@ impl Connection {
         };
         check(&view, &call, &submission).map_err(|error| {
             if audit::is_refusal(&error) {
-                let audit_log = &self.service.audit;
+                let audit_log = &self.core.audit;
                 audit_log.note(&self.caller, &audit::name(&call), Err(&error));
             }
             match error {
                 CallError::Rejected(it) if it.code == RejectionCode::ReadOnly => writes(&call.call),
-                error => self.service.with_hint(&call, error),
+                error => with_hint(&self.core.views, &call, error),
             }
         })
     }
@@ -299,7 +301,7 @@ impl Connection {
         view: &Arc<View>,
         sender: RunSender,
     ) -> impl Future<Output = ()> + use<> {
-        let (live, lanes) = (self.live().clone(), self.service.lanes.clone());
+        let (live, lanes) = (self.live.clone(), self.core.lanes.clone());
         let reader = Reader {
             client: self.caller.key(),
             // A connection runs one query at a time, so only new ones can pile up. A client that is refused may begin all of its
@@ -330,7 +332,7 @@ impl Connection {
             let run = tokio::select! {
                 biased;
                 () = sender.closed() => Err(failure(FailureCode::Overloaded, "the query was cancelled")),
-                run = lanes.run((&reader, history, &asked.arguments), || run.clone(), queued) => run,
+                run = lanes.run(&reader, history, &asked.arguments, || run.clone(), queued) => run,
             };
             live.registry().end_run(query, revision);
             sender.send_replace(Some(run));

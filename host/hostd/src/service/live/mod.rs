@@ -33,7 +33,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 use self::connection::Connection;
 use self::registry::{Id, Registry};
 use self::throttle::{Budgets, Throttle};
-use super::Service;
+use super::core::Core;
 use super::core::lanes::rerun_threads;
 use crate::fair_queue::FairQueue;
 use crate::metrics::LiveCounts;
@@ -68,25 +68,6 @@ struct Inner {
     runs: AtomicU64,
 }
 
-impl Service {
-    /// See [`hostd_gateway::Service::live`].
-    pub(super) fn live(&self, caller: &Caller) -> Live {
-        let connection = Arc::new(Connection::open(self, caller));
-        let throttle = Throttle::new(&self.live.0.budgets, caller.key());
-        let open = Some((Arc::clone(&connection), throttle));
-        let updates = unfold(open, |open| async move {
-            let (connection, mut throttle) = open?;
-            let update = connection.next(&mut throttle).await;
-            let open = update.is_ok().then_some((connection, throttle));
-            Some((update, open))
-        });
-        Live {
-            subscriptions: connection,
-            updates: updates.boxed(),
-        }
-    }
-}
-
 impl LiveQueries {
     pub(super) fn new(views: Views, replies_bytes_max: usize) -> Self {
         Self(Arc::new(Inner {
@@ -98,6 +79,23 @@ impl LiveQueries {
             rescheduled: Notify::new(),
             runs: AtomicU64::new(0),
         }))
+    }
+
+    /// See [`hostd_gateway::Service::live`].
+    pub(super) fn connect(&self, core: &Arc<Core>, caller: &Caller) -> Live {
+        let connection = Arc::new(Connection::open(core, self, caller));
+        let throttle = Throttle::new(&self.0.budgets, caller.key());
+        let open = Some((Arc::clone(&connection), throttle));
+        let updates = unfold(open, |open| async move {
+            let (connection, mut throttle) = open?;
+            let update = connection.next(&mut throttle).await;
+            let open = update.is_ok().then_some((connection, throttle));
+            Some((update, open))
+        });
+        Live {
+            subscriptions: connection,
+            updates: updates.boxed(),
+        }
     }
 
     pub(super) fn counts(&self) -> LiveCounts {

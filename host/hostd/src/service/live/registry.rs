@@ -99,6 +99,15 @@ impl Connection {
     }
 }
 
+/// An update that is about to begin.
+#[derive(Clone, Copy)]
+pub(super) struct Prepared {
+    /// The newest subscription that the update begins.
+    last: Id,
+    /// A read barrier must come before the update.
+    pub(super) needs_barrier: bool,
+}
+
 impl Registry {
     pub(super) fn new(views: Views, replies_bytes_max: usize) -> Self {
         Self {
@@ -272,27 +281,26 @@ impl Registry {
         Ok(!connection.stale.is_empty() || !connection.joining.is_empty())
     }
 
-    /// The newest subscription that the next update begins, and whether that update needs a read barrier first.
-    pub(super) fn prepare(&mut self, connection: Id) -> (Id, bool) {
+    /// Decides what the next update of a connection includes.
+    pub(super) fn prepare(&mut self, connection: Id) -> Prepared {
         let is_fenced = take(&mut self.connection(connection).is_fenced);
         let mut joining = self.connections[&connection].joining.iter();
         let needs_barrier = is_fenced || joining.any(|id| self.subscriptions[id].is_linearizable);
-        (self.last_id, needs_barrier)
+        Prepared {
+            last: self.last_id,
+            needs_barrier,
+        }
     }
 
     /// Begins an update with the result of [`Self::prepare`]. Returns its view, and the subscriptions to refresh.
-    pub(super) fn begin(
-        &mut self,
-        id: Id,
-        (last, had_barrier): (Id, bool),
-    ) -> (Arc<View>, Vec<Task>) {
+    pub(super) fn begin(&mut self, id: Id, prepared: Prepared) -> (Arc<View>, Vec<Task>) {
         let newest = self.advance();
         let connection = self.connection(id);
-        if had_barrier {
+        if prepared.needs_barrier {
             connection.floor = revision_of(&newest);
         }
         let mut stale = take(&mut connection.stale);
-        stale.extend(connection.joining.extract_if(.., |id| *id <= last));
+        stale.extend(connection.joining.extract_if(.., |id| *id <= prepared.last));
         let floor = connection.floor;
 
         // The view of a run that is under way, so that its subscribers share it while writes go on.
