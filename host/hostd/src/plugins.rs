@@ -10,10 +10,10 @@ use std::time::Duration;
 use hostd_install::{Location, locate_plugin};
 use hostd_machine::{CompileError, Engine, Plugin, PluginError, View};
 use hostd_protocol::slow_command::delay_by;
-use hostd_protocol::{Command, Limits, PluginInfo, hex};
+use hostd_protocol::{Command, Failure, FailureCode, Limits, PluginInfo, database, hex};
 use hostd_replica::Replica;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout};
 
 use crate::config::ConfigError;
 use crate::start_error::StartError;
@@ -24,6 +24,9 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 
 /// How long a plugin waits for the cluster version that it needs. A cluster changes to it once its last node is upgraded.
 const VERSION_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long a request waits for a plugin that is about to be installed.
+const REQUEST_WAIT: Duration = Duration::from_secs(3);
 
 /// A plugin file, validated and compiled before the node opens anything.
 #[derive(Clone)]
@@ -40,6 +43,57 @@ impl PluginFile {
 
     pub(crate) fn name(&self) -> &str {
         &self.plugin.description().name
+    }
+}
+
+/// The plugins of `--plugin`, and whether this node has tried to install them yet.
+pub(crate) struct Installation {
+    names: Vec<String>,
+    has_ended: watch::Sender<bool>,
+}
+
+impl Installation {
+    pub(crate) fn of(files: &[PluginFile]) -> Self {
+        Self {
+            names: files.iter().map(|file| file.name().to_owned()).collect(),
+            has_ended: watch::Sender::new(false),
+        }
+    }
+
+    pub(crate) fn end(&self) {
+        self.has_ended.send_replace(true);
+    }
+
+    /// The names of the plugins, once the installation has ended.
+    pub(crate) fn tried(&self) -> Option<&[String]> {
+        self.has_ended.borrow().then_some(&self.names)
+    }
+
+    /// Waits a moment for `plugin` if this node is about to install it, or with `None` for all such
+    /// plugins. The error tells the client to try again.
+    ///
+    /// Only a plugin that is missing is waited for. The installation may need another request
+    /// first, such as one that frees disk space.
+    pub(crate) async fn wait_for(
+        &self,
+        plugin: Option<&str>,
+        runs: impl Fn(&str) -> bool,
+    ) -> Result<(), Failure> {
+        let is_meant =
+            |name: &str| plugin.is_none_or(|it| database::split(it).0.eq_ignore_ascii_case(name));
+        let is_awaited = || {
+            self.tried().is_none() && self.names.iter().any(|name| is_meant(name) && !runs(name))
+        };
+        if !is_awaited() {
+            return Ok(());
+        }
+        let mut has_ended = self.has_ended.subscribe();
+        drop(timeout(REQUEST_WAIT, has_ended.wait_for(|it| *it)).await);
+        if is_awaited() {
+            let message = "this node is still installing its plugins: try again";
+            return Err(Failure::new(FailureCode::NoLeader, message));
+        }
+        Ok(())
     }
 }
 
@@ -262,4 +316,31 @@ pub(crate) fn not_running(view: &View, names: &[String]) -> Option<String> {
     Some(format!(
         "named by --plugin, but not running: {missing}; see `hostctl plugin list` and this node's log"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_requests_for_a_missing_plugin_wait_for_the_installation() {
+        let installation = Installation {
+            names: vec!["kv".into(), "ticket".into()],
+            has_ended: watch::Sender::new(false),
+        };
+        let wait_for = |plugin| installation.wait_for(plugin, |name| name == "ticket");
+        let begun = Instant::now();
+        assert_eq!(wait_for(Some("ticket")).await, Ok(()));
+        assert_eq!(wait_for(Some("other")).await, Ok(()));
+        assert_eq!(begun.elapsed(), Duration::ZERO);
+
+        for plugin in [Some("KV@1"), None] {
+            let refusal = wait_for(plugin).await.unwrap_err();
+            assert!(hostd_protocol::CallError::from(refusal).is_retryable());
+        }
+
+        let begun = Instant::now();
+        let (waited, ()) = tokio::join!(biased; wait_for(None), async { installation.end() });
+        assert_eq!((waited, begun.elapsed()), (Ok(()), Duration::ZERO));
+    }
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::config::{ConfigError, NodeConfig};
 use crate::environment::Environment;
 use crate::memory::Budget;
-use crate::plugins::PluginFile;
+use crate::plugins::{Installation, PluginFile};
 use crate::readiness::Readiness;
 use crate::service::{Core, ReadSink, RefusalSink, Service, Serving};
 use crate::start_error::StartError;
@@ -63,7 +63,7 @@ pub(super) async fn assemble(
         replica.shutdown().await;
         return Err(outdated);
     }
-    let mut node = parts.serve(config, &replica, address, &extras);
+    let mut node = parts.serve(config, &replica, address, &files, &extras);
     let examined = async {
         if was_held {
             node.until_released(config, extras.is_copy).await?;
@@ -127,6 +127,7 @@ impl Parts {
         config: &NodeConfig,
         replica: &Replica,
         address: SocketAddr,
+        files: &[PluginFile],
         extras: &Extras,
     ) -> Node {
         let traces = self.audit.traces.clone();
@@ -163,7 +164,7 @@ impl Parts {
             proxies: config.web.proxies(),
             sites: config.web.sites.clone(),
         };
-        let mut core = Core::new(replica.clone(), config, self.audit);
+        let mut core = Core::new(replica.clone(), config, self.audit, Installation::of(files));
         (core.read_sink, core.refusal_sink) = (extras.reads.clone(), extras.refusals);
         if extras.is_copy {
             core.gate.serve(Serving::Nobody);
@@ -255,9 +256,8 @@ impl Node {
             })?;
         drop(view);
         service.core.gate.serve(Serving::Everybody);
-        let names = files.iter().map(|file| file.name().to_owned()).collect();
         plugins::install(replica, files).await;
-        service.core.gate.plugin_files.get_or_init(|| names);
+        service.core.gate.installation.end();
         Ok(cluster)
     }
 

@@ -160,6 +160,9 @@ async fn admit(
         Err(error) => may_be_newer(error),
     };
     if catches_up {
+        if call.command.is_err() {
+            core.gate.until_installed(None).await?;
+        }
         core.replica.read_barrier(deadline).await?;
         core.resolve_again(call);
         checked = passwords::check(&core.views.latest(), call, submission);

@@ -58,6 +58,7 @@ impl hostd_gateway::Service for Service {
 
     async fn catch_up(&self, timeout_ms: u32) -> Result<(), CallError> {
         self.core.gate.until_open().await?;
+        self.core.gate.until_installed(None).await?;
         let barrier = self
             .core
             .replica
@@ -91,7 +92,7 @@ impl hostd_gateway::Service for Service {
     async fn watch(&self, caller: &Caller, watch: Watch) -> Result<Watching, CallError> {
         self.core.gate.until_open().await?;
         if let Some(plugin) = watch.scope().0 {
-            self.core.gate.refuse_while_installing(plugin)?;
+            self.core.gate.until_installed(Some(plugin)).await?;
         }
         let watching = Watching::begin(&self.core.replica, caller, watch).await;
         if let Err(error) = &watching

@@ -53,7 +53,7 @@ impl Monitoring {
             let name = "started";
             checks.push(Check { name, problem });
         }
-        if let Some(names) = core.gate.plugin_files.get()
+        if let Some(names) = core.gate.installation.tried()
             && let problem @ Some(_) = crate::plugins::not_running(&core.views.latest(), names)
         {
             let name = "plugins";

@@ -37,6 +37,9 @@ impl Service {
             operation.is_served_without_quorum = true;
         }
         until_served(core, &operation).await?;
+        if let Some(plugin) = plugin_of(&request) {
+            core.gate.until_installed(Some(plugin)).await?;
+        }
         let download = match &request {
             Request::Snapshot(SnapshotRequest::Read { id, .. }) => Some(id.clone()),
             Request::WriteRows(request) => write_rows::import_of(request),
@@ -337,6 +340,23 @@ impl Service {
                 Ok(Response::Reply(Reply::Text(identity)))
             }
         }
+    }
+}
+
+/// The plugin whose schema, data or output a request is about.
+fn plugin_of(request: &Request) -> Option<&str> {
+    match request {
+        Request::Schema { plugin, .. }
+        | Request::Settings { plugin }
+        | Request::TableSizes { plugin } => Some(plugin),
+        Request::Rows(query) => Some(&query.plugin),
+        Request::Feed(query) => Some(&query.plugin),
+        Request::PluginLogs(query) => Some(&query.plugin),
+        Request::Timers(query) => query.plugin.as_deref(),
+        Request::ChangeSettings(change) => Some(&change.plugin),
+        Request::Bulk(change) => Some(&change.plugin),
+        Request::EndLogins(logins) => Some(&logins.plugin),
+        _ => None,
     }
 }
 

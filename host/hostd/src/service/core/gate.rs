@@ -1,6 +1,5 @@
 //! Decides whether this node serves clients at present. It must not know what they ask for.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use hostd_replica::Replica;
 use tokio::time::timeout;
 
 use super::failure;
+use crate::plugins::Installation;
 
 /// How long a request is held while this node is about to become a member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,16 +29,15 @@ pub(crate) struct Gate {
     replica: Replica,
     /// A [`Serving`].
     serving: AtomicU8,
-    /// The names of the plugins in `--plugin`, once the node has tried to install them.
-    pub(crate) plugin_files: OnceLock<Vec<String>>,
+    pub(crate) installation: Installation,
 }
 
 impl Gate {
-    pub(super) fn new(replica: Replica, serving: Serving) -> Self {
+    pub(super) fn new(replica: Replica, serving: Serving, installation: Installation) -> Self {
         Self {
             replica,
             serving: AtomicU8::new(serving as u8),
-            plugin_files: OnceLock::new(),
+            installation,
         }
     }
 
@@ -81,18 +80,23 @@ impl Gate {
         self.refuse_while_closed()
     }
 
-    /// A node that starts may be about to install a plugin that it lacks. Its client must try
-    /// again then, and not end because there is no such plugin.
-    pub(crate) fn refuse_while_installing(&self, plugin: &str) -> Result<(), CallError> {
-        let is_unknown = || {
-            let (view, plugin) = (self.replica.views().latest(), plugin.to_ascii_lowercase());
-            view.watches().database_count(&plugin).is_none()
+    /// A node serves clients before it has installed its `--plugin`s, and must not tell them that
+    /// there is no such plugin. So a request that names a `plugin` comes here first. One that has
+    /// not found a command, or catches up to find one, comes with `None`.
+    pub(crate) async fn until_installed(&self, plugin: Option<&str>) -> Result<(), Failure> {
+        let runs = |name: &str| {
+            self.replica
+                .views()
+                .latest()
+                .catalogue()
+                .schema(name)
+                .is_some()
         };
-        if self.plugin_files.get().is_none() && is_unknown() {
-            let message = "this node is still installing its plugins: try again";
-            return Err(failure(FailureCode::NoLeader, message));
+        // Boxed because only a starting node waits.
+        match self.installation.tried() {
+            Some(_) => Ok(()),
+            None => Box::pin(self.installation.wait_for(plugin, runs)).await,
         }
-        Ok(())
     }
 
     /// Refuses reads and writes while this node is not a member, so that it has old data or none, while it has a cluster version

@@ -35,6 +35,7 @@ use crate::audit::AuditLog;
 use crate::config::NodeConfig;
 use crate::memory::Budget;
 use crate::metrics::Calls;
+use crate::plugins::Installation;
 
 /// The longest that a client may ask a node to try.
 pub(super) const TIMEOUT_MAX: Duration = Duration::from_mins(1);
@@ -81,7 +82,12 @@ pub(crate) struct Read<'a> {
 pub(crate) type RefusalSink = fn(&str, &hostd_schema::ResolvedCall, &View);
 
 impl Core {
-    pub(crate) fn new(replica: Replica, config: &NodeConfig, audit: AuditLog) -> Self {
+    pub(crate) fn new(
+        replica: Replica,
+        config: &NodeConfig,
+        audit: AuditLog,
+        installation: Installation,
+    ) -> Self {
         let lanes = Lanes::new();
         let replies_bytes_max = Budget::of(config).pipelines;
         replica.answer_reads(query::pipelined_reader(lanes.clone(), replies_bytes_max));
@@ -92,7 +98,7 @@ impl Core {
         };
         Self {
             views: replica.views(),
-            gate: Gate::new(replica.clone(), serving),
+            gate: Gate::new(replica.clone(), serving, installation),
             lanes,
             deduplicator: Deduplicator::new(replica.clone()),
             open_reads: config.open_reads,

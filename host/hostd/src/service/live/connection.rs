@@ -143,6 +143,7 @@ impl Connection {
         self.core.gate.until_open().await?;
         if prepared.needs_barrier {
             turn = None;
+            self.core.gate.until_installed(None).await?;
             replica.read_barrier(Instant::now() + CATCH_UP).await?;
         }
         self.core.gate.refuse_while_quarantined()?;
