@@ -270,7 +270,8 @@ impl Applying {
             log.knows(Fact::Quarantined),
             measures,
             Arc::clone(&hub),
-            (attempts, log.reader().last_index()),
+            attempts,
+            log.reader().last_index(),
         )?;
         let state = State::new(views, progress, &apply, &clock, replay_source);
         Ok(Self {

@@ -427,9 +427,9 @@ impl Table {
             (_, None) => false,
         };
         let old_bytes = slot.newest.change.as_ref().map(value_bytes);
-        let newest = (number as usize, &mut slot.newest);
+        let newest = &mut slot.newest;
         self.undo
-            .overwrite(newest, self.number, change, &self.readers);
+            .overwrite(number as usize, newest, self.number, change, &self.readers);
         if is_added != was_added {
             self.list(
                 number,

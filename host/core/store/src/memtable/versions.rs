@@ -149,7 +149,8 @@ impl UndoLog {
     #[inline]
     pub(crate) fn overwrite(
         &mut self,
-        (slot, newest): (usize, &mut Version),
+        slot: usize,
+        newest: &mut Version,
         number: u64,
         change: Option<Change>,
         readers: &Readers,

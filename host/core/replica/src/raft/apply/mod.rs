@@ -115,7 +115,8 @@ impl ApplyHandle {
         diverged: bool,
         measures: &Arc<Measures>,
         hub: Arc<Hub>,
-        (attempts, replayed_last): (Arc<Attempts>, u64),
+        attempts: Arc<Attempts>,
+        replayed_last: u64,
     ) -> io::Result<(Arc<Self>, Progress)> {
         let membership = watch::Sender::new(Arc::new(durable_membership(machine.durable())?));
         let applied_next = watch::Sender::new(next_index(machine.position()));
