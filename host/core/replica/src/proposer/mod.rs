@@ -449,6 +449,7 @@ impl Shared {
         let mut commit = Duration::ZERO;
         {
             let (mut queue, now) = (self.queue.lock(), Instant::now());
+            assert!(queue.in_flight > 0, "each entry must end only once");
             queue.in_flight -= 1;
             let clients = waiters.iter().filter(|it| it.claim.is_some()).count();
             queue.client_entries -= usize::from(clients > 0);

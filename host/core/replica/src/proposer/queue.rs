@@ -198,6 +198,12 @@ impl Queue {
     }
 
     fn append(&mut self, queued: Queued) {
+        assert!(
+            self.waiting
+                .back()
+                .is_none_or(|last| last.place < queued.place),
+            "places must rise along the queue, or a proposal could not be withdrawn"
+        );
         self.calls += queued.commands.count();
         self.pending += queued.commands.count();
         self.bytes += queued.commands.size_bytes();
@@ -365,6 +371,7 @@ impl Queue {
     }
 
     fn send(&mut self, batch: Vec<Queued>) {
+        assert!(!batch.is_empty(), "an entry must have a proposal");
         self.in_flight += 1;
         self.client_entries += usize::from(batch.iter().any(|it| it.claim.is_some()));
         self.outgoing.push_back(batch);

@@ -118,6 +118,11 @@ impl FlushJob {
         let transaction = begin(&writer.database)?;
         let disk_bytes = tree.disk_bytes();
         let (runs, hashes) = add_runs(&transaction, &mut tree, &before, &changes, &mut digest)?;
+        assert_eq!(
+            hashes.len(),
+            changes.len(),
+            "each change must have its hash, or the row cache would get those of others"
+        );
         writer
             .shrinker
             .note_checkpoint(tree.disk_bytes() - disk_bytes);
@@ -163,6 +168,10 @@ fn add_runs(
         let number = tree.part_of(first);
         let next = tree.partitions.get(number + 1);
         let count = changes.partition_point(|(key, _)| next.is_none_or(|next| *key < next.start));
+        assert!(
+            count > 0,
+            "a key must lie before the start of the next partition"
+        );
         let partition = &mut tree.partitions[number];
         let (mut run, mut live) = (RunWriter::new(&mut out), partition.live_bytes);
         for (key, change) in &changes[..count] {

@@ -141,12 +141,20 @@ impl Writer {
     }
 
     fn run_merges(&self, mut tree: Tree, merges: &[Merge]) -> Result<(), Fault> {
+        assert!(
+            merges.is_sorted_by(|one, next| next.partitions.end <= one.partitions.start),
+            "merges must not overlap, and go from the last partition to the first: each moves those after it"
+        );
         let size = partition_bytes(&tree.partitions, self.options.unit_bytes);
         let (before, first_page) = (tree.disk_bytes(), tree.pages.next.load(Relaxed));
         let transaction = begin(&self.database)?;
         let mut out = PageWriter::new(&transaction, &tree.pages)?;
         for merge in merges {
             let old = &tree.partitions[merge.partitions.clone()];
+            assert!(
+                merge.kept == 0 || matches!(old, [only] if merge.kept < only.runs.len()),
+                "a merge that keeps older runs must be of the newer runs of one partition"
+            );
             let new = match merge.kept {
                 0 => Partition::merge_all(old, size, &mut out)?,
                 kept => vec![old[0].merge_newer(kept, &mut out)?],

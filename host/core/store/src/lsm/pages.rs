@@ -262,6 +262,15 @@ impl<'a> PageWriter<'a> {
         Ok(self.pages.next.load(Relaxed))
     }
 
+    /// The number of the page on which a new run begins.
+    pub(super) fn begin_run(&self) -> u64 {
+        assert!(
+            self.buffer.is_empty(),
+            "runs must not share a page, because each deletes its own"
+        );
+        self.pages.next.load(Relaxed)
+    }
+
     fn rest_of_page(&self) -> usize {
         PAGE_BYTES - self.buffer.len() % PAGE_BYTES
     }

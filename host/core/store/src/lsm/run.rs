@@ -193,7 +193,7 @@ pub(crate) struct RunWriter<'a, 'b> {
 impl<'a, 'b> RunWriter<'a, 'b> {
     pub(crate) fn new(out: &'a mut PageWriter<'b>) -> Self {
         Self {
-            first_page: out.pages.next.load(Relaxed),
+            first_page: out.begin_run(),
             out,
             block: BlockWriter::default(),
             block_bytes_max: 0,

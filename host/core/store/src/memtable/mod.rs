@@ -460,7 +460,11 @@ impl Table {
             listing: Listing::Below,
         };
         let number = if let Some(free) = self.free.pop() {
-            self.slots[free as usize] = slot;
+            let old = std::mem::replace(&mut self.slots[free as usize], slot);
+            assert!(
+                old.newest.change.is_none(),
+                "a free slot must have no change"
+            );
             free
         } else {
             self.slots.push(slot);
@@ -478,11 +482,12 @@ impl Table {
             Listing::Added => self.added.remove(&slot.key),
             Listing::Retired => self.retired.remove(&slot.key),
         };
-        match listing {
+        let other = match listing {
             Listing::Below => None,
             Listing::Added => self.added.insert(slot.key.clone(), number),
             Listing::Retired => self.retired.insert(slot.key.clone(), number),
         };
+        assert!(other.is_none(), "a key must have only one slot");
     }
 
     /// Forgets what only older versions of a row needed: its listing, and the slot itself if it has no change.

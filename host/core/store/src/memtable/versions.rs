@@ -33,6 +33,10 @@ pub(crate) struct Readers {
 impl Readers {
     /// Adds a version, which must be the newest.
     pub(crate) fn hold(&mut self, number: u64) -> VersionGuard {
+        assert!(
+            self.held.back().is_none_or(|(last, _)| *last < number),
+            "a version that a view reads must never be written or held again"
+        );
         while self.held.pop_front_if(|held| !is_alive(held)).is_some() {}
         if self.held.len() >= self.prune_at {
             self.held.retain(is_alive);
@@ -159,6 +163,7 @@ impl UndoLog {
             newest.change = change;
             return;
         }
+        assert!(newest.since < number, "the versions of a row must rise");
         let version = std::mem::replace(newest, Version::new(number, change));
         let has_chain = self.index(version.older).is_some();
         let replaced = Replaced {
@@ -189,6 +194,12 @@ impl UndoLog {
     }
 
     fn push(&mut self, replaced: Replaced, newest: &mut Version) {
+        assert!(
+            self.entries
+                .back()
+                .is_none_or(|last| last.until <= replaced.until),
+            "the undo log must be in the order of replacement, because it is cut from its front"
+        );
         newest.older = self.first + self.entries.len() as u64;
         self.value_bytes += replaced.version.value_bytes();
         self.entries.push_back(replaced);

@@ -89,7 +89,12 @@ impl Applier {
     /// The last durable checkpoint as chunks, with the members then.
     pub(crate) fn snapshot(&self) -> Result<Option<(SnapshotReader, StoredMembership)>, io::Error> {
         let reader = self.machine.snapshot().map_err(ApplyFault::from)?;
-        let (_, membership) = self.durable()?;
+        let (position, membership) = self.durable()?;
+        assert_eq!(
+            reader.as_ref().map(SnapshotReader::position),
+            position,
+            "a snapshot and its members must be of the same checkpoint"
+        );
         Ok(reader.map(|reader| (reader, membership)))
     }
 
@@ -170,7 +175,11 @@ impl Applier {
             self.policy = Arc::clone(self.machine.policy());
             self.hub.wake_all();
         }
-        self.applied_next.send_replace(next);
+        let before = self.applied_next.send_replace(next);
+        assert!(
+            before <= next,
+            "the applied index must not fall, because read barriers rely on it"
+        );
         self.publish_outbox();
         for (responder, applied) in answers.drain(..) {
             responder.send(applied);
@@ -238,6 +247,15 @@ impl Applier {
         let after = self.mid_batch.wanted(&seed);
         let (applied, views) =
             self.apply_with_snapshots(position, Input::WithSnapshots(&batch, &after))?;
+        assert!(
+            applied.outcomes.len() == batch.commands.len()
+                && applied.fuel.len() == batch.commands.len(),
+            "each command must have one outcome and its fuel, or clients would get those of others"
+        );
+        assert!(
+            views.len() <= after.len(),
+            "the machine must take only the mid-batch snapshots that were asked for"
+        );
         self.decoder.recycle(batch);
         if !views.is_empty() {
             self.mid_batch.keep(&seed, views);
@@ -258,6 +276,11 @@ impl Applier {
         let begun = Instant::now();
         let overlay_before = self.machine.overlay_bytes();
         let mut applied = self.machine.apply(position, input)?;
+        assert_eq!(
+            self.machine.position(),
+            Some(position),
+            "the machine must be at the entry that it has applied"
+        );
         self.changed.append(&mut applied.changed);
         observe::applied(
             position,
@@ -321,6 +344,15 @@ impl Applier {
     }
 
     fn take_flushed(&mut self, flushed: Flushed) {
+        let written = next_index(Some(flushed.position()));
+        assert!(
+            written >= next_index(self.machine.durable().position),
+            "a checkpoint must not be older than the last one, up to which the log may be purged"
+        );
+        assert!(
+            written <= next_index(self.machine.position()),
+            "a checkpoint must be of an entry that was applied"
+        );
         self.frozen = Some(self.machine.flushed(flushed));
         let durable = self.machine.durable().clone();
         if let Some(position) = durable.position {
@@ -354,6 +386,11 @@ impl Applier {
             .and_then(|chunks| self.machine.install(wanted, chunks))
             .map_err(|error| ApplyFault::failed(format!("snapshot: {error}")))?;
         let durable = self.machine.durable().clone();
+        assert_eq!(
+            (self.machine.position(), durable.position),
+            (Some(wanted), Some(wanted)),
+            "an installed snapshot must be the state both in memory and on disk"
+        );
         let membership = durable_membership(&durable).map_err(ApplyFault::failed)?;
         self.membership.send_replace(Arc::new(membership));
         self.checkpoint

@@ -9,6 +9,8 @@ use tokio::{sync::Notify, time::Instant};
 use super::fault::ApplyFault;
 use crate::measure::Measures;
 
+const ONE_AT_A_TIME: &str = "a checkpoint must be on disk before the next one is written";
+
 /// Where the writes of checkpoints run, and how they come back.
 pub(super) enum Flusher {
     Thread {
@@ -33,12 +35,14 @@ impl Flusher {
             Flusher::Thread {
                 chores, pending, ..
             } => {
+                assert!(!*pending, "{ONE_AT_A_TIME}");
                 *pending = true;
                 chores.send(Chore::Write(job)).map_err(|_| no_flusher())
             }
             Flusher::Task {
                 job: slot, wake, ..
             } => {
+                assert!(slot.is_none(), "{ONE_AT_A_TIME}");
                 *slot = Some(job);
                 wake.notify_one();
                 Ok(())

@@ -362,6 +362,11 @@ impl LogDatabase {
         let events = durable_events(&changes);
         writing.begin(changes);
         let number = writing.meta.sequence;
+        assert_eq!(
+            number,
+            writing.space.end().number + 1,
+            "commits must be numbered without a gap, or a start would not find this one"
+        );
         let length = writing.frame.bytes().len() as u64;
         if writing.space.can_hold(length) {
             let position = loop {
@@ -407,6 +412,10 @@ impl LogDatabase {
             let at = (location.position - begin) as usize;
             Ok(frame[at..at + location.bytes as usize].to_vec())
         })?;
+        assert!(
+            self.durable.lock().journal_index.needed().is_none(),
+            "all entries must be in `log.redb` before the whole journal is freed"
+        );
         writing.space.take(start);
         writing.space.free(start);
         Ok(())

@@ -177,7 +177,20 @@ impl Journal {
     pub(crate) fn write(&self, frame: &mut Frame, position: u64) -> io::Result<()> {
         let bytes = frame.seal(self.key, position);
         let offset = position % self.ring_bytes;
-        self.grow(offset + bytes.len() as u64)?;
+        let length = bytes.len() as u64;
+        assert!(
+            length.is_multiple_of(SECTOR_BYTES),
+            "a frame must fill whole sectors, because a start looks for the next one only there"
+        );
+        assert!(
+            offset + length <= self.ring_bytes,
+            "a frame must not pass the end of the ring"
+        );
+        assert!(
+            position + length <= self.horizon.load(Ordering::Relaxed),
+            "the horizon must be raised before a frame passes it"
+        );
+        self.grow(offset + length)?;
         self.file.write(offset, bytes)?;
         self.sync(offset, bytes)
     }

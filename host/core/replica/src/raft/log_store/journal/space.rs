@@ -115,6 +115,10 @@ impl Space {
 
     /// Marks the space up to the end of a new frame as used.
     pub(crate) fn take(&mut self, end: Boundary) {
+        assert!(
+            end.position >= self.end.position,
+            "a frame must come after all others in the journal"
+        );
         let last = self.boundaries.back();
         let last = last.map_or(self.start.position, |boundary| boundary.position);
         if end.position - last >= self.ring_bytes / PARTS {
@@ -154,6 +158,10 @@ impl Space {
 
     /// Frees the space before this place.
     pub(crate) fn free(&mut self, start: Boundary) {
+        assert!(
+            (self.start.position..=self.end.position).contains(&start.position),
+            "only space of the journal that is in use can be freed"
+        );
         self.start = start;
         let is_freed = |boundary: &mut Boundary| boundary.position <= start.position;
         while self.boundaries.pop_front_if(is_freed).is_some() {}
