@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use hostd_protocol::text::decode;
 use serde_json::Value;
 use wasm_encoder::{
     ComponentImportSection, ComponentSection as _, ComponentTypeRef, ComponentTypeSection,
@@ -39,7 +40,7 @@ pub struct StepFiles {
     pub name: String,
     /// Its document.
     pub json: PathBuf,
-    /// The text of the document, without a byte order mark.
+    /// The text of the document, as [`decode`] returns it.
     pub text: String,
     /// Its functions, if it has any.
     pub code: Option<PathBuf>,
@@ -202,9 +203,8 @@ fn files(directory: &Path, extension: &str) -> std::io::Result<Vec<PathBuf>> {
 }
 
 fn read_text(file: &Path) -> Result<String> {
-    let text =
-        fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let failed = || format!("cannot read {}", file.display());
+    decode(&fs::read(file).with_context(failed)?).with_context(failed)
 }
 
 fn read_code(file: &Path) -> Result<String> {

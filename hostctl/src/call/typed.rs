@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use encoding_rs::Encoding;
 use hostd_client::{CallOptions, Client};
 use hostd_protocol::past::Moment;
 use hostd_protocol::{CallError, CommandDescription, PluginDescription, Reply, database, text};
@@ -146,7 +147,7 @@ pub(crate) async fn decode_json(
     options: &CallOptions,
     arguments: &mut [Vec<u8>],
 ) -> Result<(), Exit> {
-    if !arguments.iter().any(|argument| has_mark(argument)) {
+    if !arguments.iter().any(|it| Encoding::for_bom(it).is_some()) {
         return Ok(());
     }
     // Without a schema, the arguments go to the node as they are.
@@ -158,13 +159,6 @@ pub(crate) async fn decode_json(
         return Ok(());
     };
     decode(&description, &schema, arguments)
-}
-
-fn has_mark(bytes: &[u8]) -> bool {
-    matches!(
-        bytes,
-        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
-    )
 }
 
 fn decode(
@@ -180,7 +174,7 @@ fn decode(
         if let Some(declared) = declared
             && !declared.unchecked
             && schema.is_compound(schema.resolve(&declared.ty))
-            && has_mark(argument)
+            && Encoding::for_bom(argument).is_some()
         {
             let json = text::decode(argument)
                 .map_err(|error| Exit::invalid(format!("`{}`: {error}", declared.name)))?;

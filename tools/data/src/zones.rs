@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
+use hostd_protocol::text::decode;
 use hostd_protocol::zones::{ZONES_MAX, ZoneData};
 use hostd_schema::bundled_zones;
 
@@ -17,12 +18,10 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// All zones of a directory, and the name of their release.
 pub fn read(directory: &Path) -> Result<ZoneData, DataError> {
+    let text = |name| decode(&hostd_files::read(&directory.join(name), FILE_BYTES_MAX).ok()?).ok();
     let version = ["tzdata.zi", "+VERSION"].into_iter().find_map(|name| {
-        let bytes = hostd_files::read(&directory.join(name), FILE_BYTES_MAX).ok()?;
-        let line = str::from_utf8(&bytes).ok()?.lines().next()?;
-        let word = line
-            .trim_start_matches('\u{feff}')
-            .trim_start_matches("# version");
+        let text = text(name)?;
+        let word = text.lines().next()?.trim_start_matches("# version");
         Some(word.trim().to_owned())
     });
     let Some(version) = version else {
@@ -37,9 +36,7 @@ pub fn read(directory: &Path) -> Result<ZoneData, DataError> {
     };
     collect(directory, "", &mut data)?;
     // Without this file, `missing_names` reports the links.
-    if let Ok(source) = hostd_files::read(&directory.join("tzdata.zi"), FILE_BYTES_MAX) {
-        add_links(&String::from_utf8_lossy(&source), &mut data);
-    }
+    add_links(&text("tzdata.zi").unwrap_or_default(), &mut data);
     Ok(data)
 }
 

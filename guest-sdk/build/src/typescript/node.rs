@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use hostd_protocol::text::decode;
 use serde_json::Value;
 
 const MAJOR_VERSION_MIN: u32 = 26;
@@ -35,8 +36,8 @@ pub fn npm_workspace(directory: &Path) -> Option<&Path> {
 
 /// `null` for a file that is missing or invalid, which is for npm to report.
 fn json(file: &Path) -> Value {
-    let text = fs::read_to_string(file).unwrap_or_default();
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default()
+    let text = decode(&fs::read(file).unwrap_or_default()).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
 }
 
 /// What decides whether a project's packages have to be installed: its lock file, npm's record of what is installed, and

@@ -149,16 +149,18 @@ pub(crate) fn name(text: &str) -> Result<String, Malformed> {
 
 /// A JSON text without its byte order mark. It must be UTF-8 (RFC 8259, section 8.1). An error calls it `what`.
 pub(crate) fn json_text<'a>(json: &'a [u8], what: &str) -> Result<&'a [u8], Malformed> {
-    // JSON begins with an ASCII character, so zeros show a wider encoding also without a mark.
-    let cause = match (json, str::from_utf8(json)) {
-        ([0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..], _) => "is UTF-32".to_owned(),
-        ([0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=127, ..] | [1..=127, 0, ..], _) => {
-            "is UTF-16".to_owned()
-        }
-        (_, Err(error)) => format!("is not UTF-8 at byte {}", error.valid_up_to() + 1),
-        (_, Ok(text)) => return Ok(text.trim_start_matches('\u{feff}').as_bytes()),
-    };
-    Err(malformed(format!("{what} {cause}; send JSON as UTF-8")))
+    let text = str::from_utf8(json).map_err(|error| {
+        let byte = error.valid_up_to() + 1;
+        malformed(format!(
+            "{what} is not UTF-8 at byte {byte}; send JSON as UTF-8"
+        ))
+    })?;
+    Ok(without_bom(text).as_bytes())
+}
+
+/// JSON that a client sends from a file can begin with a byte order mark.
+pub(crate) fn without_bom(json: &str) -> &str {
+    json.trim_start_matches('\u{feff}')
 }
 
 /// Parses arguments from a JSON array of strings, numbers, booleans and, for bytes that are not text, `{"base64": …}`.

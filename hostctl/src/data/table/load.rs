@@ -113,7 +113,7 @@ struct ReadOptions {
     /// Leave out the lines with these numbers, such as totals
     #[arg(long, value_name = "LINE", value_delimiter = ',')]
     ignore_line: Vec<u64>,
-    /// Such as windows-1252 or shift_jis [default: UTF-8 or UTF-16]
+    /// Such as windows-1252 or shift_jis [default: UTF-8, or UTF-16 with a byte order mark]
     #[arg(long, value_name = "NAME", value_parser = options::encoding)]
     encoding: Option<&'static Encoding>,
     /// The character between cells, or tab [default: as in the header]

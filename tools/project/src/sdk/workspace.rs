@@ -1,12 +1,13 @@
 //! Workspaces of Cargo, Go and npm. Their plugins share one copy of the SDK, so that they can share code that uses it.
 
 use std::fs::File;
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use hostd_glob::Pattern;
 use hostd_plugin_build::{Language, npm_workspace};
+use hostd_protocol::text::decode;
 use serde_json::Value;
 
 use super::manifest;
@@ -82,8 +83,8 @@ fn cargo_sdk(root: &Path) -> Option<PathBuf> {
 }
 
 pub(super) fn npm_sdk(directory: &Path) -> Option<PathBuf> {
-    let manifest = std::fs::read_to_string(directory.join("package.json")).ok()?;
-    let manifest: Value = serde_json::from_str(manifest.trim_start_matches('\u{feff}')).ok()?;
+    let manifest = decode(&std::fs::read(directory.join("package.json")).ok()?).ok()?;
+    let manifest: Value = serde_json::from_str(&manifest).ok()?;
     let mut kinds = ["dependencies", "devDependencies"].into_iter();
     let origin = kinds.find_map(|kind| manifest[kind]["@hostd/sdk"].as_str())?;
     Some(origin.trim_start_matches("file:").into())
@@ -177,21 +178,19 @@ pub(crate) fn join(
 /// Adds a directory that builds fill to the root's `.gitignore`, unless a line names it. Returns a warning if it cannot.
 fn ignore(root: &Path, pattern: &str) -> Option<String> {
     let path = root.join(".gitignore");
-    let bytes = std::fs::read(&path).unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
-    let decoration = ['/', '*', '!', ' ', '\u{feff}'];
-    let name = pattern.trim_matches(decoration);
-    if text
-        .lines()
-        .any(|line| line.trim_matches(decoration) == name)
-    {
-        return None;
-    }
-    let is_ended = text.is_empty() || text.ends_with('\n');
-    let start = if is_ended { "" } else { "\n" };
-    let file = File::options().create(true).append(true).open(&path);
-    let written = file.and_then(|mut file| writeln!(file, "{start}{pattern}"));
-    let (error, shown) = (written.err()?, path.display());
+    let decoration = ['/', '*', '!', ' '];
+    let is_named = |line: &str| line.trim_matches(decoration) == pattern.trim_matches(decoration);
+    let add = || {
+        let text = decode(&std::fs::read(&path).unwrap_or_default()).map_err(io::Error::other)?;
+        if text.lines().any(is_named) {
+            return Ok(());
+        }
+        let is_ended = text.is_empty() || text.ends_with('\n');
+        let start = if is_ended { "" } else { "\n" };
+        let mut file = File::options().create(true).append(true).open(&path)?;
+        writeln!(file, "{start}{pattern}")
+    };
+    let (error, shown) = (add().err()?, path.display());
     Some(format!(
         "cannot change {shown} ({error}); add {pattern} to it"
     ))

@@ -8,7 +8,7 @@ use serde_json::Deserializer;
 use super::frames::{Close, CloseCode};
 use super::request::Fields;
 use crate::admission::MemoryPermit;
-use crate::parse::ERROR_CHARS_MAX;
+use crate::parse::{ERROR_CHARS_MAX, without_bom};
 use crate::refused::Refused;
 
 /// JavaScript has no larger integers.
@@ -46,8 +46,7 @@ struct OnlyId {
 impl Message {
     pub(super) fn new(text: String, memory: MemoryPermit) -> Self {
         Self {
-            // A message that comes from a file can begin with a byte order mark.
-            taken: text.len() - text.trim_start_matches('\u{feff}').len(),
+            taken: text.len() - without_bom(&text).len(),
             text,
             place: Place::Start,
             _memory: memory,

@@ -362,21 +362,16 @@ async fn json_may_have_a_byte_order_mark_and_bytes_keep_theirs() {
 async fn json_in_another_encoding_is_refused_with_that_cause() {
     let node = Node::start().await;
     for (target, cause) in [
-        ("POST /v1/call/shop/count", "is UTF-16"),
-        ("POST /v1/policy", "is UTF-16"),
-        ("POST /cluster/join", "is UTF-16"),
-        ("GET /v1/live/shop/count?args=%FF%FE%7B%00", "is UTF-16"),
+        (
+            "GET /v1/live/shop/count?args=%FF%FE%7B%00",
+            "not UTF-8 at byte 1",
+        ),
         (
             "GET /v1/live/shop/count?args=%7B%22%F6",
             "not UTF-8 at byte 3",
         ),
     ] {
-        let body = if target.starts_with("POST") {
-            "{\0}\0"
-        } else {
-            ""
-        };
-        let (status, answer) = node.ask(target, JSON, body).await;
+        let (status, answer) = node.ask(target, JSON, "").await;
         assert!(
             status == 400 && answer.contains(cause),
             "{target}: {answer}"

@@ -2,7 +2,7 @@
 
 use std::io::{Read, Seek};
 
-use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 use super::findings::Stop;
 
@@ -33,7 +33,7 @@ impl<R: Read + Seek> Lines<R> {
         (&mut file).take(4).read_to_end(&mut chunk)?;
         file.rewind()?;
         let refuse = |text: &str| Err(Stop::Refused(text.into()));
-        let likely = match chunk[..] {
+        match chunk[..] {
             [b'P', b'K', 3, 4] | [0xd0, 0xcf, 0x11, 0xe0] => {
                 return refuse(
                     "it is a workbook (xlsx, xls, ods) or a zip archive; save the sheet as \"CSV UTF-8\"",
@@ -42,16 +42,17 @@ impl<R: Read + Seek> Lines<R> {
             [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd] => {
                 return refuse("it is compressed; unpack it, or pipe it in and give - as the file");
             }
-            [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => {
-                return refuse("it is UTF-32; save it as UTF-8");
+            // These would pass as UTF-8 with NUL between the letters.
+            [0, ..] | [_, 0, ..] | [_, _, 0, 0] if encoding.is_none() => {
+                return refuse(
+                    "it has zero bytes at its start; save it as UTF-8, or name the encoding, such as --encoding utf-16le",
+                );
             }
-            [1..=255, 0, _, 0] => UTF_16LE,
-            [0, 1..=255, 0, _] => UTF_16BE,
-            _ => UTF_8,
-        };
+            _ => {}
+        }
         Ok(Self {
             file,
-            decoder: encoding.unwrap_or(likely).new_decoder(),
+            decoder: encoding.unwrap_or(UTF_8).new_decoder(),
             chunk,
             text: String::new(),
             start: 0,

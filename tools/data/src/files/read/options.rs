@@ -57,7 +57,7 @@ pub struct Options {
     pub ignore: Vec<String>,
     /// Numbers of lines that are left out.
     pub ignore_line: Vec<u64>,
-    /// The encoding, unless it is UTF-8 or UTF-16.
+    /// The encoding, unless it is UTF-8 or a byte order mark names it.
     pub encoding: Option<&'static Encoding>,
     /// The character between cells.
     pub delimiter: Option<u8>,
