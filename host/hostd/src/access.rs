@@ -9,11 +9,11 @@ use hostd_gateway::{Caller, Credential, Require};
 use hostd_machine::View;
 use hostd_machine::policy::{Action, allows, decide, is_reserved, user_of};
 use hostd_protocol::operation::Right;
-use hostd_protocol::text::one_line;
+use hostd_protocol::text::{self, one_line};
 use hostd_protocol::{Failure, FailureCode, Policy};
 use humantime::format_rfc3339_seconds;
 
-use crate::config::{DEFAULT_IDENTITY, NodeConfig, Secret, without_line_end};
+use crate::config::{DEFAULT_IDENTITY, NodeConfig, Secret};
 
 /// Decides which RESP and HTTP clients this node serves, and as whom.
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ impl Logins {
         if policy.users.is_empty() {
             return None;
         }
-        let secret = without_line_end(secret);
+        let secret = text::secret(secret);
         // Secrets are random and long, so the time of this search tells nothing about them.
         let digest = *blake3::hash(secret.as_bytes()).as_bytes();
         let user = user_of(policy, &digest)?;

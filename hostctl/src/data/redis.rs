@@ -197,7 +197,7 @@ fn address(arguments: &Arguments) -> Result<Address, Exit> {
     if let Some(file) = &arguments.password_file {
         let unusable = |why: String| Exit::Usage(format!("{}: {why}", file.display()));
         let text = input::text_file(file).map_err(|error| unusable(error.to_string()))?;
-        let password = text.trim_end_matches('\n');
+        let password = text::secret(&text);
         if password.is_empty() || password.contains('\n') {
             return Err(unusable("it must have one line: the password".to_owned()));
         }

@@ -112,8 +112,7 @@ fn read(file: &str) -> io::Result<String> {
             "it is empty; for an empty text, write SETTING= instead",
         ));
     }
-    let line = text.strip_suffix("\r\n").or(text.strip_suffix('\n'));
-    Ok(line.unwrap_or(&text).to_owned())
+    Ok(text::setting(&text).to_owned())
 }
 
 fn row(setting: &SettingInfo) -> Vec<String> {

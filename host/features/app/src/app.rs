@@ -6,7 +6,7 @@ use std::path::Path;
 use hostd_machine::policy;
 use hostd_protocol::cluster_version::VERSION_LATEST;
 use hostd_protocol::deploy::Application;
-use hostd_protocol::{PluginDescription, RulesFileError, check_new_identity, read_rules};
+use hostd_protocol::{PluginDescription, RulesFileError, check_new_identity, read_rules, text};
 
 use crate::endpoint::{Endpoint, exposes_secrets};
 use crate::error::{Error, Place};
@@ -219,7 +219,8 @@ impl User {
     pub fn digest(&self) -> Result<[u8; 32], Error> {
         let source = self.secret.as_ref();
         let source = source.ok_or_else(|| self.place.error("the user has no secret"))?;
-        let secret = source.read()?;
+        let value = source.read()?;
+        let secret = text::secret(&value);
         if secret.len() < SECRET_CHARS_MIN || !secret.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(source.error(&format!(
                 "must have at least {SECRET_CHARS_MIN} random characters of ASCII, and no space; `openssl rand -hex 24` makes such a secret"

@@ -66,8 +66,7 @@ impl Secret {
                 .map_err(|error| format!("cannot be read: {error}")),
         };
         let value = value.map_err(|problem| self.error(&problem))?;
-        let line = value.strip_suffix("\r\n").or(value.strip_suffix('\n'));
-        match line.unwrap_or(&value) {
+        match text::setting(&value) {
             "" => Err(self.error("is empty")),
             value => Ok(value.to_owned()),
         }

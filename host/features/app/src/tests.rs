@@ -288,11 +288,11 @@ fn secrets_are_read_beside_the_file_and_never_shown() {
     let file = AppFile::read(directory.path()).unwrap();
     let app = file.environment(None).unwrap();
     let long = "hunter2".repeat(5);
-    write("s", &format!("\u{feff}{long}\r\n"));
-    assert_eq!(
-        app.users[0].digest(),
-        Ok(*blake3::hash(long.as_bytes()).as_bytes())
-    );
+    for (start, end) in [("", ""), ("", "\n"), ("", "\n\n"), ("\u{feff}", "\r\n")] {
+        write("s", &format!("{start}{long}{end}"));
+        let stored = *blake3::hash(long.as_bytes()).as_bytes();
+        assert_eq!(app.users[0].digest(), Ok(stored));
+    }
     for wrong in ["hunter2", "\n", &format!("{long} "), "https://hunter2:x@a"] {
         write("s", wrong);
         let errors = (

@@ -42,9 +42,7 @@ pub fn read_key_file(file: &Path) -> Result<Vec<String>, String> {
     let failed = |error: &dyn fmt::Display| format!("the key file {name}: {error}");
     let bytes = hostd_files::read(file, TEXT_BYTES_MAX).map_err(|error| failed(&error))?;
     let text = text::decode(&bytes).map_err(|error| failed(&error))?;
-    let lines = text.lines().map(str::trim);
-    let keys = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-    Ok(keys.map(String::from).collect())
+    Ok(text::entries(&text).map(|(key, _)| key.into()).collect())
 }
 
 impl Recipients {

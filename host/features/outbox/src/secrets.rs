@@ -192,6 +192,7 @@ pub fn read_secret(directory: &Path, name: &str) -> Result<String, String> {
     decode(&bytes).map_err(|error| error.to_string())
 }
 
+/// A value for an HTTP header, which cannot begin or end with white space (RFC 9110, section 5.5).
 fn one_line(text: &str) -> Result<String, String> {
     let value = text.trim();
     if value.is_empty()

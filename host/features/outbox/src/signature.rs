@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use hostd_protocol::outbox::Header;
+use hostd_protocol::text::entries;
 use ring::hmac;
 
 /// Secrets in one file. There are several only while one replaces another.
@@ -14,9 +15,7 @@ pub(crate) struct Signer(Vec<hmac::Key>);
 impl Signer {
     /// Reads one secret from each line that is neither empty nor a comment. An error quotes nothing of the text.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let lines = text.lines().map(str::trim).zip(1..);
-        let secrets = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-        let keys = secrets.map(|(line, number)| {
+        let keys = entries(text).map(|(line, number)| {
             key(line).ok_or_else(|| format!("line {number} is not whsec_ followed by Base64"))
         });
         let keys: Vec<_> = keys.collect::<Result<_, _>>()?;

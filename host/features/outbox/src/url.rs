@@ -1,6 +1,7 @@
 //! Makes the URL of an attempt from the endpoint's, which can have a secret part, and the plugin's path.
 
 use hostd_protocol::outbox::check_path;
+use hostd_protocol::text::entries;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str};
 
 /// All but the unreserved characters of RFC 3986.
@@ -21,8 +22,7 @@ pub(crate) struct SecretUrls {
 impl SecretUrls {
     /// Each line must continue its `public` URL, so that listings show where requests go.
     pub(crate) fn parse(text: &str, public: &[String]) -> Result<Self, String> {
-        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-        let whole: Vec<String> = lines.map(str::to_owned).collect();
+        let whole: Vec<String> = entries(text).map(|(line, _)| line.to_owned()).collect();
         if whole.len() != public.len() {
             return Err("it needs one line for each URL of the endpoint".into());
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hostd_files::TEXT_BYTES_MAX;
 use hostd_gateway::Require;
-use hostd_protocol::text::decode;
+use hostd_protocol::text::{self, decode};
 use hostd_protocol::{Grant, RULES_FILE_BYTES_MAX, Rule, read_rules};
 
 use super::error::ConfigError;
@@ -73,7 +73,7 @@ impl Secret {
     /// Compares with another secret.
     pub fn is(&self, other: &str) -> bool {
         // Comparing hashes takes a time that tells nothing about the secret.
-        blake3::hash(self.0.as_bytes()) == blake3::hash(without_line_end(other).as_bytes())
+        blake3::hash(self.0.as_bytes()) == blake3::hash(text::secret(other).as_bytes())
     }
 
     /// The secret itself.
@@ -84,14 +84,8 @@ impl Secret {
 
 impl From<String> for Secret {
     fn from(secret: String) -> Self {
-        Self(without_line_end(&secret).into())
+        Self(text::secret(&secret).into())
     }
-}
-
-/// Removes line breaks at the end. Tools add them, as in `echo secret | base64`, so the stored secret may have one and
-/// the client's may not.
-pub(crate) fn without_line_end(secret: &str) -> &str {
-    secret.trim_end_matches(['\r', '\n'])
 }
 
 impl std::fmt::Debug for Secret {

@@ -24,7 +24,6 @@ use hostd_pki::{CA_FILE, ClusterSecret, ServerNames, certificate_file, key_file,
 use hostd_protocol::NodeId;
 use hostd_protocol::text::check_address;
 
-pub(crate) use self::access::without_line_end;
 pub use self::access::{AccessConfig, DEFAULT_IDENTITY, Secret};
 pub use self::backup::BackupConfig;
 pub use self::cluster::{ClusterConfig, Formation, Peers};

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
 
+use hostd_protocol::text::secret;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::{ChannelBinding, SslNegotiation};
@@ -244,7 +245,7 @@ impl Server {
     fn password(&self, host: &Host) -> Result<Option<Vec<u8>>, DataError> {
         if let Some(file) = &self.password_file {
             let text = input::text_file(file).map_err(|error| unusable(file, error))?;
-            return Ok(Some(text.trim_end_matches(['\r', '\n']).into()));
+            return Ok(Some(secret(&text).into()));
         }
         let stored = || {
             let file = self.parameters.get("passfile").map(PathBuf::from);

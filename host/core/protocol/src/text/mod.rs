@@ -4,12 +4,13 @@
 //! in a log, look like another access rule, or control the reader's terminal. There is one function for each
 //! kind of place. Each replaces only what does harm there: ordinary text comes out as it went in.
 //!
-//! [`decode()`], [`size()`] and [`check_address`] read what people write.
+//! [`decode()`], [`secret()`], [`size()`] and [`check_address`] read what people write.
 
 mod address;
 mod decode;
 mod excerpt;
 mod json;
+mod secret;
 mod size;
 
 use std::borrow::Cow;
@@ -18,6 +19,7 @@ pub use address::check_address;
 pub use decode::{NotText, decode};
 pub use excerpt::excerpts;
 pub use json::json;
+pub use secret::{entries, secret, setting};
 pub use size::{show_size, size};
 
 /// For one line among others: a log, an error message, a list. Line breaks, control characters and marks

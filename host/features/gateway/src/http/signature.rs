@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use hostd_protocol::text::entries;
 use hostd_protocol::{CallError, Claims, Failure, FailureCode};
 use hostd_schema::{GITHUB_DELIVERY, Signature, SignatureStyle};
 use hyper::header::{HeaderMap, HeaderValue};
@@ -244,14 +245,7 @@ fn base64(text: &str) -> Option<Vec<u8>> {
 
 /// The secrets in a file.
 fn keys(style: SignatureStyle, text: &str) -> Result<Vec<hmac::Key>, String> {
-    // Files that were joined have byte order marks in the middle, and one alone would be a secret that anybody can guess.
-    let is_blank = |it: char| it.is_whitespace() || it.is_control() || it == '\u{feff}';
-    let lines = text
-        .lines()
-        .map(|line| line.trim_matches(is_blank))
-        .zip(1..);
-    let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    let keys = lines.map(|(line, number)| {
+    let keys = entries(text).map(|(line, number)| {
         let secret = match style {
             SignatureStyle::Standard => base64(line.strip_prefix("whsec_").unwrap_or(line))
                 .filter(|secret| !secret.is_empty())
