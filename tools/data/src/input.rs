@@ -6,9 +6,9 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use hostd_files::TEXT_BYTES_MAX;
+use hostd_pki::pem;
 use hostd_protocol::text;
 use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::DataError;
@@ -39,15 +39,12 @@ pub(crate) fn authorities(file: Option<&Path>) -> Result<RootCertStore, DataErro
 
 pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, DataError> {
     let text = text_file(file).map_err(|error| unusable(file, error))?;
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let all = all.ok().filter(|all| !all.is_empty());
-    all.ok_or_else(|| unusable(file, "it is not a certificate in the format PEM"))
+    pem::certificates(&text).map_err(|why| unusable(file, why))
 }
 
 pub(crate) fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, DataError> {
     let text = text_file(file).map_err(|error| unusable(file, error))?;
-    PrivateKeyDer::from_pem_slice(text.as_bytes())
-        .map_err(|_| unusable(file, "it is not an unencrypted key in the format PEM"))
+    pem::private_key(&text).map_err(|why| unusable(file, why))
 }
 
 pub(crate) fn unusable(file: &Path, why: impl Display) -> DataError {

@@ -83,7 +83,7 @@ impl Prepared {
     fn keep_valid_certificate(&self, next: &mut ClientSettings) -> bool {
         let validity = |of: &ClientSettings| {
             let pem = of.client_certificate.as_ref()?;
-            Validity::in_pem(pem.as_bytes()).first().copied()
+            Validity::in_pem(pem).first().copied()
         };
         let present = &self.settings;
         let Some(invalid) = validity(next).filter(|it| !it.is_current()) else {

@@ -15,7 +15,7 @@ use time::{Date, Duration, OffsetDateTime};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use crate::credentials::{certificates, parse};
+use crate::credentials::{certificates, parse, private_key};
 use crate::error::rfc3339;
 use crate::files::node_stem;
 use crate::identity::{ca_common_name, cluster_of_authority};
@@ -100,12 +100,8 @@ impl CertificateAuthority {
         }
         let present = certificates(&ca_path)?.ok_or(PkiError::NoAuthority(ca_path.clone()))?;
         let key =
-            files::read(&key_path)?.ok_or_else(|| PkiError::NoAuthorityKey(key_path.clone()))?;
-        let key = std::str::from_utf8(&key)
-            .map_err(|error| PkiError::malformed(&key_path, error))
-            .and_then(|pem| {
-                KeyPair::from_pem(pem).map_err(|error| PkiError::malformed(&key_path, error))
-            })?;
+            private_key(&key_path)?.ok_or_else(|| PkiError::NoAuthorityKey(key_path.clone()))?;
+        let key = KeyPair::try_from(&key).map_err(|error| PkiError::malformed(&key_path, error))?;
         let mut own = None;
         for der in &present {
             let certificate = parse(der, &ca_path)?;

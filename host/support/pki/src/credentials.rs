@@ -8,7 +8,6 @@ use std::time::SystemTime;
 use hostd_protocol::NodeId;
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use time::{Duration, OffsetDateTime};
@@ -21,7 +20,7 @@ use crate::identity::cluster_of_authority;
 use crate::validity::Validity;
 use crate::{
     CA_FILE, Identity, PkiError, RENEW_BEFORE_DAYS, ServerNames, certificate_file, files, key_file,
-    verifier,
+    pem, verifier,
 };
 
 /// What one side of a connection needs: its certificate chain, its private key, and the CAs that it trusts.
@@ -288,39 +287,18 @@ impl fmt::Debug for Credentials {
 
 /// The certificates of a PEM file, at least one; `None` when there is no file.
 pub(crate) fn certificates(path: &Path) -> Result<Option<Vec<CertificateDer<'static>>>, PkiError> {
-    let Some(pem) = files::read(path)? else {
-        return Ok(None);
-    };
-    let found = CertificateDer::pem_slice_iter(&pem)
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| PkiError::malformed(path, error))?;
-    if found.is_empty() {
-        let reason = if has_section(&pem, "PRIVATE KEY") {
-            "it holds a private key and no certificate; are two files mixed up?"
-        } else {
-            "it holds no PEM certificate"
-        };
-        return Err(PkiError::malformed(path, reason));
-    }
-    Ok(Some(found))
+    let found = files::read(path)?.map(|text| pem::certificates(&text));
+    found
+        .transpose()
+        .map_err(|why| PkiError::malformed(path, why))
 }
 
 /// The private key of a PEM file; `None` when there is no file.
-fn private_key(path: &Path) -> Result<Option<PrivateKeyDer<'static>>, PkiError> {
-    let Some(pem) = files::read(path)? else {
-        return Ok(None);
-    };
-    let key = PrivateKeyDer::from_pem_slice(&pem).map_err(|error| {
-        let reason = if has_section(&pem, "ENCRYPTED") {
-            "the key is protected by a password; write it without one with `openssl pkey -in FILE -out FILE`".to_owned()
-        } else if has_section(&pem, "CERTIFICATE") {
-            "it holds a certificate and no private key; are two files mixed up?".to_owned()
-        } else {
-            error.to_string()
-        };
-        PkiError::malformed(path, reason)
-    })?;
-    Ok(Some(key))
+pub(crate) fn private_key(path: &Path) -> Result<Option<PrivateKeyDer<'static>>, PkiError> {
+    let found = files::read(path)?.map(|text| pem::private_key(&text));
+    found
+        .transpose()
+        .map_err(|why| PkiError::malformed(path, why))
 }
 
 /// Whether a certificate is for the private key in a file. `true` if there is no such file.
@@ -332,10 +310,6 @@ pub(crate) fn is_for_key_in(certificate: CertificateDer<'static>, key: &Path) ->
         Ok(None) => true,
         Err(_) => false,
     }
-}
-
-fn has_section(pem: &[u8], name: &str) -> bool {
-    String::from_utf8_lossy(pem).contains(name)
 }
 
 fn certify(

@@ -14,7 +14,6 @@ use hostd_protocol::{EnrollRequest, Enrolled, NodeId, hex};
 use rcgen::{CertificateParams, CertificateSigningRequestParams, KeyPair};
 use rustls::client::Resumption;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rustls::server::NoClientAuth;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
@@ -26,7 +25,7 @@ use crate::files::node_stem;
 use crate::verifier::{Expected, Trusted, Verifier};
 use crate::{
     CA_FILE, CertificateAuthority, Credentials, PkiError, ServerNames, certificate_file, files,
-    key_file, sha256, verifier,
+    key_file, pem, sha256, verifier,
 };
 
 /// Lengths of the random parts.
@@ -266,8 +265,9 @@ impl CertificateAuthority {
         let _lock = files::lock(self.directory())?;
         let stem = node_stem(node);
         let path = certificate_file(self.directory(), &stem);
-        let certificate = CertificateDer::from_pem_slice(enrolled.certificate.as_bytes())
-            .map_err(|error| PkiError::Unfit(error.to_string()))?;
+        let certificate = pem::certificates(&enrolled.certificate)
+            .map_err(|why| PkiError::Unfit(why.into()))?
+            .remove(0);
         if path.exists() && !is_for_key_in(certificate, &key_file(self.directory(), &stem)) {
             return Ok(());
         }

@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 use hostd_files::TEXT_BYTES_MAX;
 pub use hostd_files::{rename_durably, replace_file};
 use hostd_protocol::NodeId;
-use hostd_protocol::text::decode;
 use rustix::fs::OFlags;
 
-use crate::PkiError;
+use crate::{PkiError, pem};
 
 /// The CA's certificate.
 pub const CA_FILE: &str = "ca.pem";
@@ -59,20 +58,12 @@ pub(crate) fn write(path: &Path, contents: &str, mode: u32) -> Result<(), PkiErr
     replace_file(path, contents, mode).map_err(PkiError::io("write", path))
 }
 
-/// Reads a PEM file, or `None` when there is none. Understands what editors and Windows make of it, such as a byte-order mark,
-/// which would hide the first certificate.
-pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, PkiError> {
+/// The text of a PEM file, or `None` when there is no file.
+pub(crate) fn read(path: &Path) -> Result<Option<String>, PkiError> {
     match hostd_files::read(path, TEXT_BYTES_MAX) {
-        // An ASN.1 sequence, as all binary formats of certificates and keys are.
-        Ok(contents) if contents.starts_with(&[0x30]) && !contents.is_ascii() => {
-            Err(PkiError::malformed(
-                path,
-                "it is binary (DER or PKCS #12), and hostd reads PEM; convert it with `openssl x509 -inform der`, \
-                 `openssl pkey -inform der` or `openssl pkcs12 -nodes`",
-            ))
-        }
-        // Comments between certificates may be in any encoding.
-        Ok(contents) => Ok(Some(decode(&contents).map_or(contents, String::into_bytes))),
+        Ok(file) => pem::decode(&file)
+            .map(Some)
+            .map_err(|why| PkiError::malformed(path, why)),
         Err(error)
             if matches!(
                 error.kind(),
@@ -102,8 +93,7 @@ pub(crate) fn warn_if_readable_by_others(key: &Path) -> Option<String> {
 
 /// The text of the CA file.
 pub(crate) fn read_authorities(path: &Path) -> Result<String, PkiError> {
-    let bytes = read(path)?.ok_or_else(|| PkiError::NoAuthority(path.to_owned()))?;
-    String::from_utf8(bytes).map_err(|error| PkiError::malformed(path, error))
+    read(path)?.ok_or_else(|| PkiError::NoAuthority(path.to_owned()))
 }
 
 #[cfg(test)]

@@ -52,6 +52,7 @@ mod issued;
 #[cfg(feature = "secret")]
 mod lookalike;
 mod names;
+pub mod pem;
 mod renewal;
 mod rotation;
 #[cfg(feature = "secret")]

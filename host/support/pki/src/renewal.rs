@@ -10,7 +10,6 @@ use hostd_protocol::{EnrollRequest, Enrolled};
 use rcgen::SubjectPublicKeyInfo;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
@@ -20,7 +19,7 @@ use crate::current::verify_node;
 use crate::files::node_stem;
 use crate::{
     CA_FILE, CertificateAuthority, Credentials, Identity, PkiError, ServerNames, certificate_file,
-    files, key_file,
+    files, key_file, pem,
 };
 
 /// Whether a request is for the renewal of a certificate. It names no token then, and has the certificate in place of a signing
@@ -47,8 +46,9 @@ impl Credentials {
     /// Puts the renewed certificate into the node's pki directory. A running node then takes it up.
     pub fn accept_renewal(&self, directory: &Path, enrolled: &Enrolled) -> Result<(), PkiError> {
         let unfit = |reason: &str| PkiError::Unfit(format!("the renewed certificate {reason}"));
-        let renewed = CertificateDer::from_pem_slice(enrolled.certificate.as_bytes())
-            .map_err(|error| unfit(&error.to_string()))?;
+        let renewed = pem::certificates(&enrolled.certificate)
+            .map_err(|why| unfit(&format!("cannot be read: {why}")))?
+            .remove(0);
         verify_node(&renewed, &[], &self.roots)?;
         if Identity::from_certificate(&renewed)? != *self.identity() {
             return Err(unfit("belongs to another node"));

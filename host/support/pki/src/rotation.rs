@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -13,7 +12,7 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::ca::{CERTIFICATE_MODE, KEY_MODE, new_key, self_signed};
 use crate::credentials::{certificates, issue_arguments_of_file};
 use crate::info::certificate_files;
-use crate::{CA_FILE, CA_KEY_FILE, CertificateAuthority, PkiError, files, verifier};
+use crate::{CA_FILE, CA_KEY_FILE, CertificateAuthority, PkiError, files, pem, verifier};
 
 impl CertificateAuthority {
     /// Makes a new CA for the same cluster, which issues all certificates from now on. `ca.pem` holds both.
@@ -25,7 +24,7 @@ impl CertificateAuthority {
         let _lock = files::lock(directory)?;
         let ca_path = directory.join(CA_FILE);
         let present = files::read_authorities(&ca_path)?;
-        if authorities(&present).count() > 1 {
+        if pem::certificates(&present).is_ok_and(|all| all.len() > 1) {
             return Err(PkiError::RotationUnderWay(ca_path));
         }
         let key = new_key()?;
@@ -45,13 +44,12 @@ impl CertificateAuthority {
         let authority = Self::open(directory)?;
         let _lock = files::lock(directory)?;
         let ca_path = directory.join(CA_FILE);
-        let present = files::read_authorities(&ca_path)?;
-        let remaining = authorities(&present)
-            .find(|(_, der)| der == authority.certificate())
-            .map(|(text, _)| format!("{text}\n"))
-            .ok_or_else(|| {
-                PkiError::malformed(&ca_path, "another process has changed it; try again")
-            })?;
+        if !certificates(&ca_path)?.is_some_and(|all| all.contains(authority.certificate())) {
+            return Err(PkiError::malformed(
+                &ca_path,
+                "another process has changed it; try again",
+            ));
+        }
         let verifier = verifier(authority.certificate())?;
         let mut left = Vec::new();
         for path in certificate_files(directory)? {
@@ -70,19 +68,10 @@ impl CertificateAuthority {
                 issue: issue_arguments_of_file(first),
             });
         }
+        let remaining = pem::encode(authority.certificate());
         files::write(&ca_path, &remaining, CERTIFICATE_MODE)?;
         Self::open(directory)
     }
-}
-
-/// The certificates of a PEM file, each with its text.
-pub(crate) fn authorities(pem: &str) -> impl Iterator<Item = (&str, CertificateDer<'static>)> {
-    pem.split_inclusive("-----END CERTIFICATE-----")
-        .filter_map(|part| {
-            let text = &part[part.find("-----BEGIN CERTIFICATE-----")?..];
-            let der = CertificateDer::from_pem_slice(text.as_bytes()).ok()?;
-            Some((text, der))
-        })
 }
 
 fn verifier(authority: &CertificateDer<'static>) -> Result<Arc<dyn ClientCertVerifier>, PkiError> {

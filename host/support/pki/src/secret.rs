@@ -16,12 +16,11 @@ use ring::hmac;
 use time::{Duration, OffsetDateTime};
 
 use crate::ca::{CERTIFICATE_MODE, KEY_MODE, self_signed};
-use crate::credentials::parse;
+use crate::credentials::{certificates, parse};
 use crate::identity::cluster_of_authority;
-use crate::rotation::authorities;
 use crate::{
     ADMIN, CA_FILE, CA_KEY_FILE, CertificateAuthority, Existing, LEAF_VALIDITY_DAYS, PkiError,
-    Subject, certificate_file, files, mistaken_secret, node_stem,
+    Subject, certificate_file, files, mistaken_secret, node_stem, pem,
 };
 
 /// The cluster's name in certificates. It cannot follow from the secret, because it must outlast a rotation.
@@ -101,10 +100,7 @@ impl ClusterSecret {
         files::create_directory(directory)?;
         let lock = files::lock(directory)?;
         let (ca_path, key_path) = (directory.join(CA_FILE), directory.join(CA_KEY_FILE));
-        let present = match files::read_authorities(&ca_path) {
-            Err(PkiError::NoAuthority(_)) => None,
-            present => Some(present?),
-        };
+        let present = certificates(&ca_path)?;
         let keys = self.0.iter().map(|secret| derive_key(secret));
         let keys = keys.collect::<Result<Vec<_>, _>>()?;
         // A CA that ends soon would shorten the certificates that it issues.
@@ -112,15 +108,15 @@ impl ClusterSecret {
         let (mut wanted, mut is_known) = (String::new(), present.is_none());
         for key in &keys {
             let mut kept = None;
-            for (text, der) in authorities(present.as_deref().unwrap_or_default()) {
-                let certificate = parse(&der, &ca_path)?;
+            for der in present.iter().flatten() {
+                let certificate = parse(der, &ca_path)?;
                 is_known |=
                     is_unused && cluster_of_authority(&certificate).as_deref() == Some(NAME);
                 if certificate.public_key().subject_public_key.data.as_ref() == key.public_key_raw()
                 {
                     is_known = true;
                     let lasts = certificate.validity().not_after.to_datetime() > needed_until;
-                    kept = lasts.then(|| format!("{text}\n"));
+                    kept = lasts.then(|| pem::encode(der));
                 }
             }
             wanted += &match kept {
@@ -135,11 +131,11 @@ impl ClusterSecret {
                        if it had none. To change the secret, give the old and the new one",
             });
         }
-        if present.as_ref() != Some(&wanted) {
+        if files::read(&ca_path)?.as_ref() != Some(&wanted) {
             files::write(&ca_path, &wanted, CERTIFICATE_MODE)?;
         }
         let issuer = keys[0].serialize_pem();
-        if files::read(&key_path)?.as_deref() != Some(issuer.as_bytes()) {
+        if files::read(&key_path)?.as_ref() != Some(&issuer) {
             // The key comes last, so that the next start finishes an interrupted change.
             for stem in node
                 .map(node_stem)

@@ -3,14 +3,12 @@
 use std::fmt;
 use std::path::Path;
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use time::OffsetDateTime;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
 
 use crate::error::rfc3339;
-use crate::files;
+use crate::{files, pem};
 
 /// The first and the last moment at which others accept a certificate.
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +29,9 @@ impl Validity {
         Some(Self::of(&X509Certificate::from_der(der).ok()?.1))
     }
 
-    /// That of each readable certificate in a PEM text. A chain has its leaf first.
-    pub fn in_pem(pem: &[u8]) -> Vec<Self> {
-        let certificates = CertificateDer::pem_slice_iter(pem).map_while(Result::ok);
+    /// That of each certificate in a PEM text, or none if it is damaged. A chain has its leaf first.
+    pub fn in_pem(text: &str) -> Vec<Self> {
+        let certificates = pem::certificates(text).into_iter().flatten();
         certificates.filter_map(|der| Self::of_der(&der)).collect()
     }
 

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use hostd_pki::{Expected, Trusted, Verifier};
+use hostd_pki::{Expected, Trusted, Verifier, pem};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::OnceCell;
 
@@ -40,22 +39,17 @@ pub(super) async fn config(
             .with_custom_certificate_verifier(verifier),
         None => config.with_root_certificates(RootCertStore::empty()),
     };
-    let Some(pem) = &settings.client_certificate else {
+    let Some(text) = &settings.client_certificate else {
         return Ok(config.with_no_client_auth());
     };
-    // The errors of the parser can quote the file.
-    let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok();
-    let (chain, key) = certificates(pem).zip(key).ok_or(
-        "the file of --client-certificate needs a certificate and its unencrypted key, in PEM",
-    )?;
+    let (Ok(chain), Ok(key)) = (pem::certificates(text), pem::private_key(text)) else {
+        return Err(
+            "the file of --client-certificate needs a certificate and its unencrypted key, in PEM"
+                .into(),
+        );
+    };
     let config = config.with_client_auth_cert(chain, key);
     config.map_err(|error| format!("the file of --client-certificate cannot be used: {error}"))
-}
-
-/// At least one.
-fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    all.ok().filter(|all| !all.is_empty())
 }
 
 /// `None` if no certificate can be read.
@@ -69,8 +63,8 @@ fn verifier(
     (added > 0).then(|| Arc::new(Verifier::new(trusted, Expected::HostName, provider)))
 }
 
-fn own_roots(pem: &str, provider: Arc<CryptoProvider>) -> Result<Arc<Verifier>, &'static str> {
-    verifier(certificates(pem).unwrap_or_default(), &provider).ok_or(
+fn own_roots(text: &str, provider: Arc<CryptoProvider>) -> Result<Arc<Verifier>, &'static str> {
+    verifier(pem::certificates(text).unwrap_or_default(), &provider).ok_or(
         "--ca has no valid certificate; add the endpoint again with --replace and another --ca",
     )
 }
