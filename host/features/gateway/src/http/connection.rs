@@ -28,7 +28,6 @@ use super::half_close::{HiddenEnd, Owed, ReadAhead};
 use super::leftover::Received;
 use super::request::{Connection, HEADER_LIST_BYTES_MAX, HEADERS_MAX, HalfClose, Upgrade};
 use super::router::Router;
-use super::unreadable::Explanation;
 use crate::admission::{Backlog, ConnectionPermit};
 use crate::context::Shared;
 use crate::output::linger;
@@ -204,7 +203,6 @@ struct Paced {
     /// When bytes last arrived. The timer `idle` is moved only when it fires.
     heard: Instant,
     idle: Seldom<Sleep>,
-    explanation: Explanation,
     /// Has the stream while that is closed in stages.
     closing: Option<BoxFuture<'static, ()>>,
 }
@@ -222,7 +220,6 @@ impl Paced {
             untaken: Backlog::new(permit),
             heard: Instant::now(),
             idle: Seldom::new(sleep(limits.idle_timeout)),
-            explanation: Explanation::new(limits.line_bytes_max),
             closing: None,
         }
     }
@@ -233,9 +230,7 @@ impl Paced {
         let mut byte = [0];
         let mut unread = ReadBuf::new(&mut byte);
         let _ = Pin::new(&mut self.stream).poll_read(context, &mut unread);
-        !unread.filled().is_empty()
-            || self.explanation.is_given()
-            || self.half_close.has_leftover.load(Ordering::Relaxed)
+        !unread.filled().is_empty() || self.half_close.has_leftover.load(Ordering::Relaxed)
     }
 
     /// Fails if the client reads too slowly.
@@ -308,13 +303,7 @@ impl AsyncWrite for Paced {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let this = &mut *self;
-        let (stream, explanation) = (&mut this.stream, &mut this.explanation);
-        let written = if explanation.replaces(bytes) {
-            explanation.poll_instead(stream, context, bytes.len())
-        } else {
-            Pin::new(stream).poll_write(context, bytes)
-        };
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.paced(context, written)
     }
 
@@ -348,13 +337,7 @@ impl AsyncWrite for Paced {
         context: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let this = &mut *self;
-        let (stream, explanation) = (&mut this.stream, &mut this.explanation);
-        let written = if explanation.replaces(parts.first().map_or(&[], |part| part)) {
-            explanation.poll_instead(stream, context, parts.iter().map(|part| part.len()).sum())
-        } else {
-            Pin::new(stream).poll_write_vectored(context, parts)
-        };
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, parts);
         self.paced(context, written)
     }
 

@@ -43,7 +43,6 @@ mod signature;
 mod site;
 mod site_login;
 mod socket;
-mod unreadable;
 mod watch;
 mod whoami;
 

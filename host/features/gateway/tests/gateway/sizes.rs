@@ -148,18 +148,12 @@ async fn a_large_body_over_http_2_is_told_its_limit_and_the_client_may_finish() 
 }
 
 #[tokio::test]
-async fn a_large_header_over_http_is_told_its_limit() {
+async fn a_large_header_over_http_is_refused() {
     let world = world().await;
     let fields = "X-Field: value\r\n".repeat(100);
     let request = format!("GET /livez HTTP/1.1\r\nHost: any\r\n{fields}\r\n");
     let answer = answers(&world, &request).await;
     assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
-    let (_, body) = answer.split_once("\r\n\r\n").unwrap();
-    let message = "the request line and the header fields are too large; the limit is 65536 bytes, and 100 fields";
-    assert_eq!(
-        body,
-        format!("{{\"code\":\"too_large\",\"message\":\"{message}\"}}")
-    );
     // `accept-encoding: gzip, deflate`, which counts 60 bytes.
     let (_, answer) = begin_http_2(&world, &[0x90; 600]).await;
     let message = "the header fields are too large; the limit is 32768 bytes, and these have 36";
@@ -167,14 +161,10 @@ async fn a_large_header_over_http_is_told_its_limit() {
 }
 
 #[tokio::test]
-async fn what_is_no_http_request_is_told_so() {
+async fn an_invalid_http_request_is_refused() {
     let world = world().await;
     let answer = answers(&world, "GET /livez HTTP/1.1\r\nno field\r\n\r\n").await;
     assert!(answer.starts_with("HTTP/1.1 400 "), "{answer}");
-    assert!(
-        answer.contains("this is not a valid HTTP request"),
-        "{answer}"
-    );
 }
 
 #[tokio::test]
