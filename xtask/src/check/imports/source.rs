@@ -1,10 +1,12 @@
-//! Reads the modules of a crate, and the paths in them that lead to other modules. It knows as much of Rust's grammar as
-//! that takes, because a complete parser would make the first `cargo xtask` slower.
+//! Reads the modules of a crate, and the paths in them that lead to other modules.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use proc_macro2::{TokenStream, TokenTree};
+use syn::UseTree;
+use syn::visit_mut::{self, VisitMut};
 
 /// A module in a file of its own, without what only tests see.
 pub(super) struct Module {
@@ -40,27 +42,27 @@ fn add(
 ) -> Result<()> {
     let text = std::fs::read_to_string(&file)
         .with_context(|| format!("cannot read {}", file.display()))?;
-    let tokens = without_tests(&tokens(&text));
+    let found = Found::of(&text).with_context(|| format!("cannot parse {}", file.display()))?;
+    let imports = found.paths.iter().map(|it| from_root(it, &path));
+    let named = found.named.into_iter();
     modules.push(Module {
         file,
         about: about(&text),
-        imports: imports(&tokens, &path),
-        named: named(&tokens, &path),
+        imports: imports.collect(),
+        named: named
+            .map(|(name, it)| (name, from_root(&it, &path)))
+            .collect(),
         path: path.clone(),
     });
-    for declared in tokens.windows(3) {
-        let ["mod", name, ";"] = declared else {
-            continue;
-        };
-        let below = directory.join(name);
+    for name in found.children {
+        let below = directory.join(&name);
         let alone = below.with_extension("rs");
         let file = if alone.is_file() {
             alone
         } else {
             below.join("mod.rs")
         };
-        let path = path.iter().map(String::as_str).chain([*name]);
-        add(file, &below, path.map(str::to_owned).collect(), modules)?;
+        add(file, &below, [&path[..], &[name]].concat(), modules)?;
     }
     Ok(())
 }
@@ -77,190 +79,6 @@ fn about(text: &str) -> String {
     told.map(|(_, text)| text).collect::<Vec<_>>().join(" ")
 }
 
-/// Words, strings, `::`, and other characters. Comments and spaces are left out.
-fn tokens(text: &str) -> Vec<&str> {
-    let mut tokens = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let (token, after) = rest.split_at(length(rest, first));
-        let is_comment = token.starts_with("//") || token.starts_with("/*");
-        if !first.is_whitespace() && !is_comment {
-            tokens.push(token);
-        }
-        rest = after;
-    }
-    tokens
-}
-
-/// The length of the first token.
-fn length(text: &str, first: char) -> usize {
-    if text.starts_with("//") {
-        return text.find('\n').unwrap_or(text.len());
-    }
-    if text.starts_with("/*") {
-        return comment(text);
-    }
-    if text.starts_with("::") {
-        return 2;
-    }
-    match first {
-        '"' => string(text),
-        '\'' => character(text),
-        _ if is_in_word(first) => {
-            let word = text.find(|c| !is_in_word(c)).unwrap_or(text.len());
-            let after = &text[word..];
-            let hashes = after.len() - after.trim_start_matches('#').len();
-            match &text[..word] {
-                "r" | "br" | "cr" if after[hashes..].starts_with('"') => {
-                    let end = format!("\"{}", "#".repeat(hashes));
-                    let begin = word + hashes + 1;
-                    let inside = text[begin..].find(&end);
-                    inside.map_or(text.len(), |inside| begin + inside + end.len())
-                }
-                "b" | "c" if after.starts_with('"') => word + string(after),
-                _ => word,
-            }
-        }
-        _ => first.len_utf8(),
-    }
-}
-
-fn is_in_word(character: char) -> bool {
-    character.is_alphanumeric() || character == '_'
-}
-
-/// Comments can contain others.
-fn comment(text: &str) -> usize {
-    let mut depth = 0;
-    let mut at = 0;
-    while at < text.len() {
-        let rest = &text.as_bytes()[at..];
-        if rest.starts_with(b"/*") {
-            depth += 1;
-            at += 2;
-        } else if rest.starts_with(b"*/") {
-            depth -= 1;
-            at += 2;
-            if depth == 0 {
-                return at;
-            }
-        } else {
-            at += 1;
-        }
-    }
-    text.len()
-}
-
-fn string(text: &str) -> usize {
-    let mut characters = text.char_indices().skip(1);
-    while let Some((at, character)) = characters.next() {
-        match character {
-            '\\' => drop(characters.next()),
-            '"' => return at + 1,
-            _ => {}
-        }
-    }
-    text.len()
-}
-
-/// A character in quotes, or only the quote with which a lifetime begins.
-fn character(text: &str) -> usize {
-    let mut characters = text.char_indices().skip(1);
-    let escaped = match characters.next() {
-        Some((_, '\\')) => characters.next().is_some(),
-        _ => false,
-    };
-    match characters.find(|(_, character)| escaped || *character == '\'') {
-        Some((at, _)) if escaped => text[at..].find('\'').map_or(1, |end| at + end + 1),
-        Some((at, _)) if text[1..at].chars().count() == 1 => at + 1,
-        _ => 1,
-    }
-}
-
-/// Leaves out what has the attribute `#[cfg(test)]`.
-fn without_tests<'a>(tokens: &[&'a str]) -> Vec<&'a str> {
-    const TEST: [&[&str]; 2] = [
-        &["#", "[", "cfg", "(", "test"],
-        &["#", "[", "cfg", "(", "all", "(", "test"],
-    ];
-    let mut kept = Vec::new();
-    let mut at = 0;
-    while at < tokens.len() {
-        if TEST.iter().any(|test| tokens[at..].starts_with(test)) {
-            at = after_item(tokens, at);
-        } else {
-            kept.push(tokens[at]);
-            at += 1;
-        }
-    }
-    kept
-}
-
-/// Where the item ends that begins with attributes here.
-fn after_item(tokens: &[&str], mut at: usize) -> usize {
-    while tokens.get(at) == Some(&"#") {
-        at = after_group(tokens, at + 1);
-    }
-    let is_visibility = |token: &&&str| ["pub", "(", "crate", "super", "in", ")"].contains(token);
-    let is_import = tokens[at..].iter().find(|token| !is_visibility(token)) == Some(&"use");
-    while let Some(&token) = tokens.get(at) {
-        match token {
-            ";" => return at + 1,
-            "}" | ")" | "]" => return at,
-            "{" if !is_import => return after_group(tokens, at),
-            "{" | "(" | "[" => at = after_group(tokens, at),
-            _ => at += 1,
-        }
-    }
-    at
-}
-
-/// Where the group ends that begins with the bracket here.
-fn after_group(tokens: &[&str], begin: usize) -> usize {
-    let mut depth = 0;
-    for (at, token) in tokens.iter().enumerate().skip(begin) {
-        match *token {
-            "{" | "(" | "[" => depth += 1,
-            "}" | ")" | "]" => depth -= 1,
-            _ => {}
-        }
-        if depth == 0 {
-            return at + 1;
-        }
-    }
-    tokens.len()
-}
-
-/// All paths that begin with `crate` or `super`, from the root of the crate.
-fn imports(tokens: &[&str], module: &[String]) -> Vec<Vec<String>> {
-    let mut found = Vec::new();
-    for at in 0..tokens.len() {
-        let begins = ["crate", "super"].contains(&tokens[at])
-            && tokens.get(at + 1) == Some(&"::")
-            && (at == 0 || tokens[at - 1] != "::");
-        if begins {
-            paths(tokens, at, &[], &mut found);
-        }
-    }
-    let found = found.into_iter();
-    found.map(|(path, _)| from_root(&path, module)).collect()
-}
-
-/// What `use` items import, by name. The path of another crate leads to no module, so it does no harm.
-fn named(tokens: &[&str], module: &[String]) -> BTreeMap<String, Vec<String>> {
-    let mut found = Vec::new();
-    for (at, token) in tokens.iter().enumerate() {
-        if *token == "use" {
-            paths(tokens, at + 1, &[], &mut found);
-        }
-    }
-    let entry = |(path, alias): Import| {
-        let name = alias.or_else(|| path.last().cloned())?;
-        Some((name, from_root(&path, module)))
-    };
-    found.into_iter().filter_map(entry).collect()
-}
-
 /// Makes a path that is written in `module` absolute.
 fn from_root(path: &[String], module: &[String]) -> Vec<String> {
     if path.first().is_some_and(|first| first == "crate") {
@@ -271,41 +89,117 @@ fn from_root(path: &[String], module: &[String]) -> Vec<String> {
     [base, &path[above..]].concat()
 }
 
-/// A path as it is written, and the name after its `as`.
-type Import = (Vec<String>, Option<String>);
+/// What one file names outside of `#[cfg(test)]`. Paths are as they are written.
+#[derive(Default)]
+struct Found {
+    /// The modules that it declares, and that have files of their own.
+    children: Vec<String>,
+    /// The paths that begin with `crate` or `super`.
+    paths: Vec<Vec<String>>,
+    /// What `use` items import, by name. The path of another crate leads to no module.
+    named: BTreeMap<String, Vec<String>>,
+    /// Whether the node that is being visited is only compiled for tests.
+    is_test: bool,
+}
 
-/// Reads a path, or a tree of them in braces. Returns where it ends.
-fn paths(tokens: &[&str], mut at: usize, before: &[String], found: &mut Vec<Import>) -> usize {
-    let mut alias = None;
-    let mut path = before.to_vec();
-    while let Some(&token) = tokens.get(at) {
-        if token == "{" {
-            let end = after_group(tokens, at);
-            at += 1;
-            while at + 1 < end {
-                at = paths(tokens, at, &path, found).max(at + 1);
-                at += usize::from(tokens.get(at) == Some(&","));
-            }
-            return end;
-        }
-        if token != "*" && !token.starts_with(is_in_word) {
-            break;
-        }
-        if token != "self" {
-            path.push(token.to_owned());
-        }
-        at += 1;
-        if tokens.get(at) == Some(&"as") {
-            alias = tokens.get(at + 1).map(ToString::to_string);
-            at += 2;
-        }
-        if tokens.get(at) != Some(&"::") {
-            break;
-        }
-        at += 1;
+impl Found {
+    fn of(text: &str) -> syn::Result<Self> {
+        let mut found = Self::default();
+        found.visit_file_mut(&mut syn::parse_file(text)?);
+        Ok(found)
     }
-    found.push((path, alias));
-    at
+
+    fn add_path(&mut self, path: Vec<String>) {
+        if !self.is_test && path.len() > 1 && ["crate", "super"].contains(&&*path[0]) {
+            self.paths.push(path);
+        }
+    }
+
+    fn add_use(&mut self, before: &[String], tree: &UseTree) {
+        let with = |name: String| [before, &[name]].concat();
+        let (mut path, alias) = match tree {
+            UseTree::Path(it) => return self.add_use(&with(it.ident.to_string()), &it.tree),
+            UseTree::Group(it) => return it.items.iter().for_each(|it| self.add_use(before, it)),
+            UseTree::Name(it) => (with(it.ident.to_string()), None),
+            UseTree::Rename(it) => (with(it.ident.to_string()), Some(it.rename.to_string())),
+            UseTree::Glob(_) => (with("*".into()), None),
+        };
+        path.retain(|name| name != "self");
+        if let Some(name) = alias.or_else(|| path.last().cloned()) {
+            self.named.insert(name, path.clone());
+        }
+        self.add_path(path);
+    }
+}
+
+/// Ends the effect of `#[cfg(test)]` with the node that has it. syn visits attributes first.
+macro_rules! scopes {
+    ($($visit:ident($node:ident)),*) => {$(
+        fn $visit(&mut self, node: &mut syn::$node) {
+            let outer = self.is_test;
+            visit_mut::$visit(self, node);
+            self.is_test = outer;
+        }
+    )*};
+}
+
+// Nothing is changed. `Visit` is a feature that no macro needs, so it would compile syn again.
+impl VisitMut for Found {
+    scopes! {
+        visit_item_mut(Item), visit_impl_item_mut(ImplItem), visit_trait_item_mut(TraitItem),
+        visit_stmt_mut(Stmt), visit_arm_mut(Arm), visit_variant_mut(Variant),
+        visit_field_mut(Field), visit_field_value_mut(FieldValue)
+    }
+
+    fn visit_meta_list_mut(&mut self, list: &mut syn::MetaList) {
+        let condition = list.tokens.to_string().replace(' ', "");
+        self.is_test |=
+            list.path.is_ident("cfg") && (condition == "test" || condition.starts_with("all(test"));
+        visit_mut::visit_meta_list_mut(self, list);
+    }
+
+    fn visit_item_mod_mut(&mut self, item: &mut syn::ItemMod) {
+        visit_mut::visit_item_mod_mut(self, item);
+        if !self.is_test && item.content.is_none() {
+            self.children.push(item.ident.to_string());
+        }
+    }
+
+    fn visit_use_tree_mut(&mut self, tree: &mut UseTree) {
+        if !self.is_test {
+            self.add_use(&[], tree);
+        }
+    }
+
+    fn visit_path_mut(&mut self, path: &mut syn::Path) {
+        self.add_path(
+            path.segments
+                .iter()
+                .map(|it| it.ident.to_string())
+                .collect(),
+        );
+        visit_mut::visit_path_mut(self, path);
+    }
+
+    /// The arguments of macros have no grammar. A path in them is names with `::` between them.
+    fn visit_token_stream_mut(&mut self, tokens: &mut TokenStream) {
+        let (mut path, mut colons) = (Vec::new(), 0);
+        for token in tokens.clone() {
+            if matches!(&token, TokenTree::Punct(it) if it.as_char() == ':') {
+                colons += 1;
+                continue;
+            }
+            if std::mem::take(&mut colons) != 2 {
+                self.add_path(std::mem::take(&mut path));
+            }
+            match token {
+                TokenTree::Ident(name) => path.push(name.to_string()),
+                TokenTree::Group(group) => self.visit_token_stream_mut(&mut group.stream()),
+                TokenTree::Punct(_) | TokenTree::Literal(_) => {}
+            }
+        }
+        self.add_path(path);
+    }
 }
 
 #[cfg(test)]
@@ -314,30 +208,36 @@ mod tests {
 
     fn imported(text: &str) -> Vec<String> {
         let module = ["log".to_owned(), "writer".to_owned()];
-        let imports = imports(&without_tests(&tokens(text)), &module);
-        imports.iter().map(|path| path.join(".")).collect()
+        let paths = Found::of(text).unwrap().paths;
+        paths
+            .iter()
+            .map(|it| from_root(it, &module).join("."))
+            .collect()
     }
 
     #[test]
     fn paths_are_found_in_trees_and_in_code() {
         assert_eq!(
-            imported("use crate::{clock::{self, Clock as C}, room};\nlet x = crate::lease::now();"),
+            imported(
+                "use crate::{clock::{self, Clock as C}, room}; fn f() { crate::lease::now(); }"
+            ),
             ["clock", "clock.Clock", "room", "lease.now"]
         );
         assert_eq!(
             imported("use super::record; use super::super::types::*;"),
             ["log.record", "types.*"]
         );
+        assert_eq!(
+            imported("m!(a: crate::room::Free, [super::f::<u8>()], other::b);"),
+            ["room.Free", "log.f"]
+        );
     }
 
     #[test]
     fn comments_strings_and_tests_import_nothing() {
-        let text = r##"
+        let text = r#"
             // crate::a::b
-            /* crate::a /* nested */ crate::b */
             const A: &str = "\" crate::c::d";
-            const B: &str = r#"" crate::e"#;
-            const C: [char; 3] = ['"', '\'', '\u{22}'];
             fn f<'a>(x: &'a crate::found::X) {}
             #[cfg(test)]
             #[allow(dead_code)]
@@ -347,7 +247,7 @@ mod tests {
             #[cfg(test)]
             mod tests { use crate::l::m; }
             use crate::last;
-        "##;
+        "#;
         assert_eq!(imported(text), ["found.X", "last"]);
     }
 }
