@@ -7,7 +7,7 @@ use std::fmt;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use hostd_protocol::text::shortened;
+use hostd_protocol::text::{shortened, without_bom};
 use hostd_protocol::{ARGUMENTS_MAX, Consistency, show_bytes};
 use percent_encoding::percent_decode_str;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
@@ -149,18 +149,13 @@ pub(crate) fn name(text: &str) -> Result<String, Malformed> {
 
 /// A JSON text without its byte order mark. It must be UTF-8 (RFC 8259, section 8.1). An error calls it `what`.
 pub(crate) fn json_text<'a>(json: &'a [u8], what: &str) -> Result<&'a [u8], Malformed> {
-    let text = str::from_utf8(json).map_err(|error| {
+    str::from_utf8(json).map_err(|error| {
         let byte = error.valid_up_to() + 1;
         malformed(format!(
             "{what} is not UTF-8 at byte {byte}; send JSON as UTF-8"
         ))
     })?;
-    Ok(without_bom(text).as_bytes())
-}
-
-/// JSON that a client sends from a file can begin with a byte order mark.
-pub(crate) fn without_bom(json: &str) -> &str {
-    json.trim_start_matches('\u{feff}')
+    Ok(without_bom(json))
 }
 
 /// Parses arguments from a JSON array of strings, numbers, booleans and, for bytes that are not text, `{"base64": …}`.

@@ -29,7 +29,7 @@ impl Validity {
         Some(Self::of(&X509Certificate::from_der(der).ok()?.1))
     }
 
-    /// That of each certificate in a PEM text, or none if it is damaged. A chain has its leaf first.
+    /// That of each certificate in a PEM text; empty if it is damaged. A chain has its leaf first.
     pub fn in_pem(text: &str) -> Vec<Self> {
         let certificates = pem::certificates(text).into_iter().flatten();
         certificates.filter_map(|der| Self::of_der(&der)).collect()

@@ -26,6 +26,12 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     }
 }
 
+/// A request's JSON without the byte order mark that it has if a client sends it from a file.
+/// Requests are always UTF-8, so they need no [`decode`], which copies.
+pub fn without_bom(json: &[u8]) -> &[u8] {
+    json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,7 +16,7 @@ mod size;
 use std::borrow::Cow;
 
 pub use address::check_address;
-pub use decode::{NotText, decode};
+pub use decode::{NotText, decode, without_bom};
 pub use excerpt::excerpts;
 pub use json::json;
 pub use secret::{entries, secret, setting};

@@ -182,8 +182,7 @@ impl Schema {
                 }
                 Source::Header(name) => header(request, name).map(Cow::Owned).into_iter().collect(),
                 Source::Body if self.is_compound(&argument.ty) => {
-                    let plain = request.body.strip_prefix(b"\xef\xbb\xbf");
-                    let plain = plain.unwrap_or(request.body);
+                    let plain = hostd_protocol::text::without_bom(request.body);
                     let within = |error: Invalid| error.within(&argument.json_name());
                     let form = self.form_json((route, argument), request, plain);
                     let form = form.map_err(within)?;

@@ -1,14 +1,14 @@
 //! Takes the requests out of a message, one at a time. So a message with a million requests waits as its text while the
 //! client does not read its answers.
 
-use hostd_protocol::text::shortened;
+use hostd_protocol::text::{shortened, without_bom};
 use serde::Deserialize;
 use serde_json::Deserializer;
 
 use super::frames::{Close, CloseCode};
 use super::request::Fields;
 use crate::admission::MemoryPermit;
-use crate::parse::{ERROR_CHARS_MAX, without_bom};
+use crate::parse::ERROR_CHARS_MAX;
 use crate::refused::Refused;
 
 /// JavaScript has no larger integers.
@@ -46,7 +46,7 @@ struct OnlyId {
 impl Message {
     pub(super) fn new(text: String, memory: MemoryPermit) -> Self {
         Self {
-            taken: text.len() - without_bom(&text).len(),
+            taken: text.len() - without_bom(text.as_bytes()).len(),
             text,
             place: Place::Start,
             _memory: memory,
