@@ -61,7 +61,6 @@ mod tests {
             (&[der, key_der].concat(), "it is binary"),
             (cut.as_bytes(), "cut off"),
             (disguised.as_bytes(), "damaged"),
-            (b"subject=M\xfcller\n", "line 1 is not UTF-8"),
             (b"\n", "no PEM certificate"),
             (b"<html>", "no PEM certificate"),
         ] {

@@ -2,7 +2,7 @@
 //! only their proportions matter, so they may be a little out of date.
 
 /// Seconds for crates that take long, in order of their names.
-const SECONDS: [(&str, f64); 22] = [
+const SECONDS: [(&str, f64); 23] = [
     ("cranelift_assembler_x64", 8.0),
     ("cranelift_codegen", 28.0),
     ("hostctl", 10.0),

@@ -10,16 +10,16 @@ const DER_SEQUENCE: u8 = 0x30;
 
 const DAMAGED: &str = "a part of it is damaged or cut off; copy the file again";
 
-/// The text of a PEM file.
-pub fn decode(file: &[u8]) -> Result<String, String> {
-    text::decode(file).map_err(|error| match file {
-        [DER_SEQUENCE, ..] => {
+/// The text of a PEM file. Only its comments can have other characters than ASCII, so their
+/// encoding does not matter.
+pub fn decode(file: &[u8]) -> Result<String, &'static str> {
+    if file.starts_with(&[DER_SEQUENCE]) && !file.is_ascii() {
+        return Err(
             "it is binary (DER or PKCS #12), and hostd reads PEM; convert it with \
-            `openssl x509 -inform der`, `openssl pkey -inform der` or `openssl pkcs12 -nodes`"
-                .into()
-        }
-        _ => error.to_string(),
-    })
+             `openssl x509 -inform der`, `openssl pkey -inform der` or `openssl pkcs12 -nodes`",
+        );
+    }
+    Ok(encoding_rs::UTF_8.decode(file).0.replace("\r\n", "\n"))
 }
 
 /// All certificates of a text, at least one. Other sections are skipped.
@@ -87,11 +87,13 @@ mod tests {
         let windows = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let utf16 =
             |order: fn(u16) -> [u8; 2]| windows(&plain).encode_utf16().flat_map(order).collect();
-        let files: [Vec<u8>; 8] = [
+        let files: [Vec<u8>; 10] = [
             plain.clone().into(),
             plain.trim_end().into(),
             plain.replace('\n', "\n    ").into(),
             format!("subject=Müller\n{plain}\n").into(),
+            [b"subject=M\xfcller\n", plain.as_bytes()].concat(),
+            plain.replace('\n', "\r").into(),
             windows(&plain).into(),
             [&certificate, &key, &certificate]
                 .map(|it| windows(it))
