@@ -9,6 +9,9 @@ use hostd_kernel::state::VersionChange;
 use hostd_kernel::time::Moment;
 use hostd_protocol::{Batch, Limits, Once, Outcome, PluginChange, Rejection, RejectionCode, Reply};
 use hostd_store::Store;
+use wasm_encoder::{
+    Component, ComponentImportSection, ComponentTypeRef, ComponentTypeSection, InstanceType,
+};
 
 fn ticket() -> Vec<u8> {
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../plugins/ticket");
@@ -166,8 +169,12 @@ fn only_an_engine_with_the_extension_knows_its_import() {
         })],
         ..Extensions::NONE
     };
-    let text = r#"(component (import "hostd:plugin/dice@0.1.0" (instance (export "roll" (func (result u32))))))"#;
-    let component = wat::parse_str(text).unwrap();
+    let (mut types, mut imports) = (ComponentTypeSection::new(), ComponentImportSection::new());
+    types.instance(&InstanceType::new());
+    imports.import("hostd:plugin/dice@0.1.0", ComponentTypeRef::Instance(0));
+    let mut component = Component::new();
+    component.section(&types).section(&imports);
+    let component = component.finish();
     let problem = |extensions| match Engine::new(extensions).unwrap().compile(&component) {
         Err(CompileError::Plugin(problem)) => problem,
         _ => panic!("it has no exports"),
