@@ -7,6 +7,7 @@ use hostd_protocol::cluster_version::VERSION_TURNS;
 
 use super::Kernel;
 use crate::Fault;
+use crate::state::State;
 use crate::state::backoffs::{Kind, TURN_FUEL};
 use crate::time::Moment;
 
@@ -57,8 +58,14 @@ impl Turns {
 }
 
 impl Kernel {
-    /// Does a bounded piece of the background work.
-    pub fn work(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
+    /// Does a bounded piece of the background work. A step of a migration can activate a version, so
+    /// `follow_versions` takes [`State::version_changes`] after each. The rows that it writes count
+    /// towards the limits of the further work.
+    pub fn work(
+        &mut self,
+        moment: &Moment<'_>,
+        follow_versions: fn(&mut State, &Moment<'_>) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         let mut ids: Vec<u32> = self.state.migrations.keys().copied().collect();
         ids.retain(|id| !self.state.migrations[id].row.awaits_verdict());
         if self.cluster_version() >= VERSION_TURNS {
@@ -73,6 +80,7 @@ impl Kernel {
             {
                 let fuel_before = self.fuel();
                 self.migrator(moment).migrate_some(id)?;
+                follow_versions(&mut self.state, moment)?;
                 let fuel = self.fuel() - fuel_before;
                 self.charge_turn(Work::Migrations, fuel + STEP_FUEL);
             }

@@ -164,18 +164,8 @@ impl Machine {
         }
         self.count_change(moment, command)?;
         let outcome = self.dispatch(moment, command, following, events)?;
-        self.follow_versions(moment)?;
+        sites::follow_versions(&mut self.kernel.state, moment)?;
         Ok(outcome)
-    }
-
-    /// Lets the sites follow what a command has done to the versions of plugins.
-    #[inline]
-    pub(crate) fn follow_versions(&mut self, moment: &Moment<'_>) -> Result<(), Fault> {
-        let state = &mut self.kernel.state;
-        for (plugin, change) in state.version_changes.drain(..) {
-            sites::follow(&mut state.layers, moment, &plugin, change)?;
-        }
-        Ok(())
     }
 
     /// Hands a command to the kernel or to its feature.
@@ -274,7 +264,10 @@ impl Machine {
             Command::MigrationVerdict(verdict) => {
                 self.kernel.migrator(moment).apply_verdict(verdict)
             }
-            Command::Work => self.kernel.work(moment).map(|()| Ok(Reply::Ok)),
+            Command::Work => self
+                .kernel
+                .work(moment, sites::follow_versions)
+                .map(|()| Ok(Reply::Ok)),
             Command::Erase(round) => Ok(Ok(self.erase(moment, round))),
             Command::Policy { principal, change } => {
                 Ok(self.change_policy(moment, principal, change.clone()))

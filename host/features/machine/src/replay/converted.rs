@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::observer::Trace;
 use hostd_kernel::plugins::catalogue::{Catalogue, Installed};
 use hostd_kernel::plugins::migrations::commands::convert::Converter;
 use hostd_kernel::plugins::migrations::halt::Halt;
@@ -24,6 +25,8 @@ impl Replay {
     /// Fills [`CallRecord::effects`] from now on, so that they can be [converted](Self::convert) for the version `next`.
     pub fn record_effects(&mut self, next: &Arc<Plugin>) {
         if let Some(recorder) = &mut self.machine.recorder {
+            // What a migration has drawn before is no effect of the next call.
+            self.machine.kernel.observer.trace = Some(Trace::default());
             recorder.effects = Some((Arc::clone(next), Effects::default()));
         }
     }

@@ -28,7 +28,7 @@ use crate::invariants::reads::Audit;
 use crate::machine::{Applied, CallRecord, Input, Machine};
 use crate::ownership::OwnershipChecks;
 use crate::view::View;
-use crate::{Fault, Position};
+use crate::{Fault, Position, sites};
 use shadow::Conversion;
 use spill::Spill;
 
@@ -279,7 +279,7 @@ impl Replay {
             }
             self.make_room();
             self.machine.kernel.turns.clear();
-            self.machine.kernel.work(&moment)?;
+            self.machine.kernel.work(&moment, sites::follow_versions)?;
             while (self.machine.kernel.state.migrations.values()).any(|it| it.row.awaits_verdict())
                 && let Some(check) = self.view().audits().check_migration()
             {
@@ -293,7 +293,7 @@ impl Replay {
             }
         }
         self.machine.kernel.turns = turns;
-        self.machine.follow_versions(&moment)?;
+        sites::follow_versions(&mut self.machine.kernel.state, &moment)?;
         self.machine
             .bulk(&moment)
             .review_kept(&Catalogue::default())?;

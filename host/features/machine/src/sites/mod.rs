@@ -9,7 +9,7 @@ mod commands;
 mod lasting;
 pub(crate) mod reads;
 
-use hostd_kernel::state::VersionChange;
+use hostd_kernel::state::{State, VersionChange};
 use hostd_kernel::time::Moment;
 use hostd_protocol::site::{Digest, Rules, Site};
 use hostd_protocol::text::show_size;
@@ -186,18 +186,18 @@ fn follow_version(
     releases.save(layers, moment, plugin)
 }
 
-/// Follows what the kernel has done to the versions of a plugin.
-pub(crate) fn follow(
-    layers: &mut Layers,
-    moment: &Moment<'_>,
-    plugin: &str,
-    change: VersionChange,
-) -> Result<(), Fault> {
-    match change {
-        VersionChange::Activated(component) => follow_version(layers, moment, plugin, component),
-        VersionChange::Forgotten => forget_version(layers, moment, plugin),
-        VersionChange::Purged => forget(layers, moment, plugin),
+/// Follows what the kernel has done to the versions of plugins.
+#[inline]
+pub(crate) fn follow_versions(state: &mut State, moment: &Moment<'_>) -> Result<(), Fault> {
+    let layers = &mut state.layers;
+    for (plugin, change) in state.version_changes.drain(..) {
+        match change {
+            VersionChange::Activated(digest) => follow_version(layers, moment, &plugin, digest)?,
+            VersionChange::Forgotten => forget_version(layers, moment, &plugin)?,
+            VersionChange::Purged => forget(layers, moment, &plugin)?,
+        }
     }
+    Ok(())
 }
 
 /// Has the site of a version deleted that is no longer kept for a rollback.
