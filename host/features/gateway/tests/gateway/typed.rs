@@ -377,4 +377,15 @@ async fn json_in_another_encoding_is_refused_with_that_cause() {
             "{target}: {answer}"
         );
     }
+    // UTF-16 without a byte order mark is valid UTF-8, but no JSON.
+    for target in [
+        "POST /v1/call/shop/count",
+        "POST /v1/policy",
+        "POST /cluster/join",
+    ] {
+        for body in ["{\0}\0", "\0{\0}"] {
+            let (status, answer) = node.ask(target, JSON, body).await;
+            assert_eq!(status, 400, "{target}: {answer}");
+        }
+    }
 }
