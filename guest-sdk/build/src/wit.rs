@@ -5,7 +5,7 @@ use wasmparser::{Parser, Payload};
 use wit_parser::{Resolve, SourceMap, WorldId, WorldKey};
 
 /// Each file's name and its text.
-pub const FILES: [(&str, &str); 26] = [
+pub const FILES: &[(&str, &str)] = &[
     ("caller.wit", include_str!("../../../wit/caller.wit")),
     ("calls.wit", include_str!("../../../wit/calls.wit")),
     ("claims.wit", include_str!("../../../wit/claims.wit")),
@@ -46,7 +46,7 @@ pub const FULL: &str = "full-plugin";
 /// The files, read, and one of their worlds: [`MINIMAL`] or [`FULL`].
 pub fn parsed(world: &str) -> (Resolve, WorldId) {
     let mut sources = SourceMap::new();
-    for (path, text) in FILES {
+    for &(path, text) in FILES {
         sources.push_str(path, text);
     }
     let mut resolve = Resolve::default();

@@ -34,7 +34,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
         files.push(name);
         Ok::<_, Exit>(())
     };
-    for (name, text) in wit::FILES {
+    for &(name, text) in wit::FILES {
         write(format!("wit/{name}"), text.as_bytes())?;
     }
     for world in [wit::MINIMAL, wit::FULL] {
@@ -59,7 +59,7 @@ pub(super) fn run(global: &Global, arguments: World) -> Result<(), Exit> {
 fn for_c(world: &str) -> Result<Files, Exit> {
     // The generator has another version of the parser than the rest of hostd.
     let mut sources = SourceMap::new();
-    for (path, text) in wit::FILES {
+    for &(path, text) in wit::FILES {
         sources.push_str(path, text);
     }
     let mut resolve = Resolve::default();

@@ -17,8 +17,11 @@
 //! | `remember` | `retry` | the outcome is kept for retries |
 //! | `end_command`, `end_entry` | `entry` | the state has the entry's position |
 //!
-//! Two other kinds of commands matter. One [activates a version](apply::Kernel::change_plugins) of a plugin (`upgrade`). The other
-//! [freezes the state](apply::Kernel::freeze), and hands out a job that writes it to redb (`checkpoint`).
+//! An upgrade is a command that [activates a version](apply::Kernel::change_plugins) (`upgrade`).
+//! If that needs a migration, later commands call [`work`](apply::Kernel::work) until it is done.
+//!
+//! A checkpoint is an entry of its own (`checkpoint`). It calls `begin_checkpoint` and `freeze`.
+//! That hands out a job, which writes the state to redb, and `flushed` takes the job's result.
 //!
 //! A step fails in one of two ways. A `Rejection` is an outcome, and the same on every node. A [`Fault`] is this node's own, and the
 //! kernel must not be used afterwards.

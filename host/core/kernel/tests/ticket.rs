@@ -40,7 +40,7 @@ fn apply(
     let outcome = command(kernel, &moment);
     kernel.end_command(&outcome);
     kernel.state.version_changes.clear();
-    kernel.end_entry(position).unwrap();
+    kernel.end_entry().unwrap();
     outcome
 }
 
@@ -145,8 +145,9 @@ fn writes_and_their_retries_outlast_an_upgrade_and_a_restart() {
     kernel.begin_entry(position).unwrap();
     kernel.begin_checkpoint(0, None);
     let job = kernel.freeze(position, None).unwrap();
-    kernel.end_entry(position).unwrap();
-    job.run().unwrap();
+    kernel.end_entry().unwrap();
+    kernel.flushed(job.run().unwrap());
+    assert_eq!(kernel.durable().position, Some(position));
 
     let mut restarted = Kernel::open(kernel.engine, kernel.store, u64::MAX).unwrap();
     let plugin = restarted.state.catalogue.plugin("ticket").unwrap();
@@ -159,6 +160,25 @@ fn writes_and_their_retries_outlast_an_upgrade_and_a_restart() {
         call(&mut restarted, session, 5, None),
         Ok(Reply::Integer(4))
     );
+}
+
+#[test]
+#[should_panic = "a run must be committed before the next one"]
+fn a_run_that_another_has_overtaken_is_not_committed() {
+    let outcome = apply(&mut cluster(&ticket()), |kernel, moment| {
+        let catalogue = Arc::clone(&kernel.state.catalogue);
+        let (target, database) = catalogue.locate(None, "ticket")?;
+        let run = Run::of_call(target, database, "ada");
+        let [first, _second] = [(); 2].map(|()| {
+            let ran = kernel.run(moment, &run, |instance, task| {
+                instance.call(task, "ticket", &[], &target.key_patterns)
+            });
+            ran.unwrap()
+        });
+        let outcome = kernel.commit(moment, &run, first, &mut Vec::new(), &mut |_, _| Ok(()));
+        outcome.unwrap()
+    });
+    outcome.unwrap();
 }
 
 #[test]

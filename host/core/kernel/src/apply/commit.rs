@@ -95,6 +95,11 @@ impl Kernel {
         before_merge: BeforeMerge<'_>,
     ) -> Result<Outcome, Fault> {
         ran.assert_atomic();
+        assert_eq!(
+            ran.fuel_at_end,
+            self.fuel(),
+            "a run must be committed before the next one, or it could undo that one's writes"
+        );
         let (cx, lent) = self.lend(moment);
         ran.report(&cx, lent.catalogue, run);
         let own = Part::new(run.installed, ran.databases);

@@ -30,6 +30,7 @@ impl Kernel {
                 position.index, self.state.position
             )));
         }
+        self.entry = Some(position);
         Ok(())
     }
 
@@ -56,8 +57,10 @@ impl Kernel {
         self.allowance.reply_bytes += outcome.as_ref().map_or(0, Reply::size_bytes);
     }
 
-    /// Ends the entry that [`Self::begin_entry`] has begun.
-    pub fn end_entry(&mut self, position: Position) -> Result<(), Fault> {
+    /// Ends the entry that [`Self::begin_entry`] has begun. The caller must have taken the
+    /// [changes of versions](crate::state::State::version_changes).
+    pub fn end_entry(&mut self) -> Result<(), Fault> {
+        let position = self.entry.take().expect("an entry has begun");
         assert!(
             self.state.version_changes.is_empty(),
             "a change of a plugin's versions was not taken"

@@ -26,7 +26,6 @@ pub use turns::TurnEnds;
 pub(crate) use turns::Turns;
 pub use turns::Work;
 
-use crate::Fault;
 use crate::observer::Observer;
 use crate::plugins::catalogue::commands::Plugins;
 use crate::plugins::migrations::commands::Migrator;
@@ -36,6 +35,7 @@ use crate::state::context::{Context, Parts};
 use crate::time::Moment;
 use crate::time::timers::failed::commands::FailedTimers;
 use crate::time::timers::schedules::commands::Schedules;
+use crate::{Fault, Position};
 use run::Allowance;
 
 /// The replicated state of one node, and what it takes to apply entries to it. One thread owns it.
@@ -54,6 +54,8 @@ pub struct Kernel {
     pub observer: Observer,
     /// Instances for log commands, by key space. Dropped at every checkpoint.
     instances: LogInstances,
+    /// The entry that has begun, and not ended yet.
+    entry: Option<Position>,
     allowance: Allowance,
     durable: Durable,
     /// Members at the checkpoint that is being written.
@@ -74,6 +76,7 @@ impl Kernel {
             turns: Turns::default(),
             observer: Observer::default(),
             instances: LogInstances::new(),
+            entry: None,
             allowance: Allowance::default(),
             frozen_membership: None,
         })

@@ -57,7 +57,7 @@ impl Kernel {
     }
 
     /// Keeps the outcome of a call for its retries, unless a retry is to run again. Retries get `withheld` instead, if there is
-    /// one. Returns the outcome for this attempt.
+    /// one. Returns the outcome for this attempt. Call it once, after [`Self::recall`] has returned `None`.
     #[inline]
     #[hostd_planted::site("forget-attempt")]
     pub fn remember(
@@ -71,9 +71,11 @@ impl Kernel {
             principal,
             call,
         } = *request;
+        // A blocking command that has found nothing is tried again under the same id.
         if once.is_attempt() && outcome == Ok(Reply::Nil) {
             return Err(Rejection::would_block());
         }
+        // These rejections can pass: rules change, space is freed, a migration ends.
         let may_run_later = match outcome.as_ref().map_err(|rejection| &rejection.code) {
             Ok(_) => false,
             Err(RejectionCode::PermissionDenied) => true,

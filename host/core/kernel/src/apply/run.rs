@@ -1,4 +1,5 @@
-//! Runs a plugin's code for the log. A run changes nothing: its writes come back as a value, for `commit`.
+//! Runs a plugin's code for the log. A run only charges its fuel. Its writes come back as a value,
+//! for `commit`.
 
 use std::sync::Arc;
 
@@ -100,6 +101,7 @@ impl<'a> Run<'a> {
 }
 
 /// The result of a run, before any of it is part of the state. Until the commit, the caller can add writes, or reject it.
+#[must_use = "a run has no effect unless it is committed"]
 pub struct Ran {
     /// The reply or the rejection.
     pub outcome: Outcome,
@@ -115,12 +117,14 @@ pub struct Ran {
     pub(crate) callees: Vec<Writer>,
     /// False if there was no fuel for it, or if its instance did not start.
     pub(crate) has_started: bool,
+    /// Fuel of all commands when it ended. It shows whether anything has run since.
+    pub(super) fuel_at_end: u64,
     pub(crate) messages: Vec<Message>,
     pub(crate) sample: Option<Sample>,
 }
 
 impl Ran {
-    fn refused(rejection: Rejection, sample: Option<Sample>) -> Self {
+    fn refused(cx: &Context<'_>, rejection: Rejection, sample: Option<Sample>) -> Self {
         Self {
             outcome: Err(rejection),
             writes: Writes::new(),
@@ -129,6 +133,7 @@ impl Ran {
             has_drawn_secret: false,
             callees: Vec::new(),
             has_started: false,
+            fuel_at_end: cx.fuel(),
             messages: Vec::new(),
             sample,
         }
@@ -270,7 +275,7 @@ impl Runner<'_> {
             _ => limits.fuel_per_command,
         };
         if fuel_max == 0 {
-            return Ok(Ran::refused(out_of_fuel(), sample));
+            return Ok(Ran::refused(cx, out_of_fuel(), sample));
         }
         let (plugin, databases) = match new_version {
             Some(new) => (new.plugin, new.databases),
@@ -288,7 +293,7 @@ impl Runner<'_> {
         };
         let mut instance = match blueprint.for_log(self.engine, purpose, self.instances)? {
             Ok(instance) => instance,
-            Err(rejection) => return Ok(Ran::refused(rejection, sample)),
+            Err(rejection) => return Ok(Ran::refused(cx, rejection, sample)),
         };
 
         let task = Box::new(Task {
@@ -339,6 +344,7 @@ impl Runner<'_> {
             events: finished.events,
             has_drawn_secret: finished.has_secrets,
             has_started: true,
+            fuel_at_end: cx.fuel(),
             messages: finished.messages,
             sample,
         })

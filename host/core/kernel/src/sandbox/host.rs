@@ -162,7 +162,7 @@ pub struct Task {
     pub migrating: bool,
     /// Whether no index may stand in for a row, because the caller wants to see each row whose values the plugin gets.
     pub reads_whole_rows: bool,
-    /// Its place in the log. A query has that of no command.
+    /// Its place in the log. For a query it is index 0, which no command has.
     pub revision: Revision,
     /// The time that it sees.
     pub time: CommandTime,

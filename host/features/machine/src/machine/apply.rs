@@ -59,7 +59,7 @@ impl Machine {
                 applied.flush = Some(self.freeze(position)?);
             }
         }
-        self.kernel.end_entry(position)?;
+        self.kernel.end_entry()?;
         Ok(applied)
     }
 
