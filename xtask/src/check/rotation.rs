@@ -164,7 +164,7 @@ pub(super) const ROTATING: &[Check] = &[
          host/features/machine/src/sites host/core/kernel/src/time \
          host/features/machine/src/extensions.rs host/features/machine/src/inspect.rs \
          host/features/machine/src/invariants host/features/machine/src/ownership \
-         host/features/machine/src/timers host/features/machine/src/zones.rs hostctl/src/deploy \
+         host/features/machine/src/timers host/features/machine/src/deferred.rs hostctl/src/deploy \
          plugins/log plugins/orset plugins/recipes plugins/secrets plugins/ticket \
          plugins/timeseries tests/converting tests/fixtures",
     ),

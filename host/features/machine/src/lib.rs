@@ -26,6 +26,7 @@
 
 mod access;
 mod bulk;
+mod deferred;
 mod deploy;
 mod erasure;
 mod extensions;
@@ -47,11 +48,11 @@ mod verification;
 mod view;
 mod watch;
 mod webhooks;
-mod zones;
 
 pub use access::policy;
 pub use access::restored::LaterPolicy;
 pub use bulk::reads::BulkReader;
+pub use deferred::{Deferred, DeferredChange, Fate};
 pub use deploy::reads::{DeploysReader, Rollback};
 pub use erasure::reads::ErasureReader;
 pub use erasure::{Cut, Mark, Rounds, reads::Held};
@@ -86,7 +87,6 @@ pub use ownership::reads::OwnershipReader;
 pub use ownership::{Breach, BreachKind, Fallback, OwnershipChecks, RowAccess};
 pub use passwords::reads::PasswordsReader;
 pub use passwords::{DeviceId, HashCost, PasswordAttempt, PasswordTask, device_token};
-pub use replay::deferred::{Deferred, DeferredChange, Fate};
 pub use replay::{AppliedPart, Rebuild, Replay, ReplaySource, Scratch};
 pub use settings::reads::SettingsReader;
 pub use sites::reads::SitesReader;
@@ -96,11 +96,11 @@ pub use verification::{
     FoundRow, Names, Piece, RowLocation, Rows, RowsAnswer, RowsQuestion, Sum, Verifier,
 };
 pub use view::plugins::PluginsReader;
+pub use view::zones::ZonesReader;
 pub use view::{Answered, Budget, Dependencies, Query, QueryTime, View, Views};
 pub use watch::reads::WatchesReader;
 pub use watch::reads::initial_snapshot::{InitialSnapshotCursor, InitialSnapshotPage};
 pub use watch::{ChangedKeys, LazyChanged, Past};
-pub use zones::ZonesReader;
 
 pub use hostd_protocol::Revision;
 pub use hostd_schema::{Invariant, Ownership, OwnershipAction};

@@ -83,7 +83,7 @@ impl Engine {
     /// Compiled code is the same.
     pub fn with_perf_map(extensions: &'static Extensions) -> Result<Self, Fault> {
         Self::with_compiler(extensions, |config| {
-            _ = config.profiler(ProfilingStrategy::PerfMap)
+            config.profiler(ProfilingStrategy::PerfMap);
         })
     }
 

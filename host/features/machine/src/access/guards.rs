@@ -37,5 +37,5 @@ pub(crate) fn leak_in(
     if cluster_version < VERSION_GUARDS {
         return None;
     }
-    plugin.leaks.in_reply(command, reply).map(Into::into)
+    plugin.leaks.in_reply(command, reply)
 }

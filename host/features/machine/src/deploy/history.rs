@@ -201,7 +201,7 @@ pub(super) struct Values<'a> {
     pub(super) policy: &'a Policy,
 }
 
-impl<'a> Values<'a> {
+impl Values<'_> {
     pub(super) fn get(&self, item: &Item) -> Result<Option<Value>, Fault> {
         let record = |plugin| self.catalogue.record(plugin);
         Ok(match item {

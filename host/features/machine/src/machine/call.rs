@@ -73,8 +73,47 @@ impl Machine {
         Ok(self.kernel.remember(&request, committed.outcome, withheld))
     }
 
-    /// Runs a call that is no retry.
-    pub(super) fn call_plugin(
+    /// Runs a call that is no retry, and reports it to the recorder if this machine has one.
+    #[inline]
+    pub(crate) fn call_and_record(
+        &mut self,
+        moment: &Moment<'_>,
+        call: &Call<'_>,
+        events: &mut Vec<Event>,
+    ) -> Result<Committed, Fault> {
+        if self.recorder.is_none() {
+            return self.call_plugin(moment, call, events);
+        }
+        let target = self
+            .kernel
+            .state
+            .catalogue
+            .resolve(call.plugin, call.command);
+        let installed = target.ok().map(|it| Arc::clone(&it.installed));
+        let fuel_before = self.kernel.fuel();
+        let committed = self.call_plugin(moment, call, events)?;
+        let breaches = self.end_ownership_check(call.arguments, &committed.outcome)?;
+        if let Some(recorder) = &mut self.recorder {
+            recorder.breaches = breaches;
+        }
+        let called = Called::Command {
+            name: call.command.to_owned(),
+            arguments: call.arguments.to_vec(),
+        };
+        let (outcome, fuel) = (&committed.outcome, self.kernel.fuel() - fuel_before);
+        self.record_call(
+            moment,
+            call.principal,
+            installed.as_deref(),
+            called,
+            outcome,
+            fuel,
+        );
+        Ok(committed)
+    }
+
+    /// The four steps of a call.
+    fn call_plugin(
         &mut self,
         moment: &Moment<'_>,
         call: &Call<'_>,

@@ -83,7 +83,7 @@ pub struct Applied {
     /// Only in a replay: each command that changed the plugins or their databases, by its position, with the state after it.
     pub switches: Vec<(u32, Arc<View>)>,
     /// Only in a replay: what the commands did to timers and to requests of the outbox, in order.
-    pub deferred: Vec<crate::replay::deferred::DeferredChange>,
+    pub deferred: Vec<crate::deferred::DeferredChange>,
 }
 
 /// The replicated state machine of one node. One thread owns it; readers use [`Views`].

@@ -4,7 +4,6 @@
 //! It must not know: where the entries come from.
 
 mod converted;
-pub(crate) mod deferred;
 mod rebuild;
 mod shadow;
 mod spill;
@@ -28,7 +27,7 @@ use crate::invariants::reads::Audit;
 use crate::machine::{Applied, CallRecord, Input, Machine};
 use crate::ownership::OwnershipChecks;
 use crate::view::View;
-use crate::{Fault, Position, sites};
+use crate::{Fault, Position, deferred, sites};
 use shadow::Conversion;
 use spill::Spill;
 

@@ -15,6 +15,7 @@ pub(crate) mod plugins;
 mod query;
 mod readers;
 mod rows;
+pub(crate) mod zones;
 
 use std::fmt;
 use std::sync::Arc;

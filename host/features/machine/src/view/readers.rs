@@ -17,8 +17,8 @@ use crate::sites::reads::SitesReader;
 use crate::tables::reads::TablesReader;
 use crate::timers::reads::TimersReader;
 use crate::view::plugins::PluginsReader;
+use crate::view::zones::ZonesReader;
 use crate::watch::reads::WatchesReader;
-use crate::zones::ZonesReader;
 
 impl View {
     /// The reader of kept rows.

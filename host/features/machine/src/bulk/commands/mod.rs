@@ -232,7 +232,7 @@ impl<'a> Bulk<'a> {
             .values()
             .filter(|it| it.kind != Kind::Staged && it.id != self.cx.moment.revision);
         for entry in changes.rev() {
-            let own = table_names(&entry);
+            let own = table_names(entry);
             if entry.journal.passed == 0 && !own.is_disjoint(tables) && own.is_subset(&newer) {
                 oldest = Some(entry);
             }
@@ -245,7 +245,7 @@ impl<'a> Bulk<'a> {
     fn add_entry(&mut self, entry: &Entry) -> Result<(), Fault> {
         self.put_entry(entry.clone());
         if self.kept.entries.len() > KEPT_MAX
-            && let Some(oldest) = self.superseded(&table_names(&entry))
+            && let Some(oldest) = self.superseded(&table_names(entry))
         {
             self.discard_entry(&oldest)?;
         }

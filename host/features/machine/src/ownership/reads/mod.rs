@@ -243,7 +243,7 @@ impl OwnershipReader<'_> {
 
 impl<'a> Check<'a> {
     fn check(&mut self, sent: &[ByteBuf], real: Option<&Outcome>) -> Result<(), Fault> {
-        if let Err(problem) = super::declared_checks(&self.judge.0) {
+        if let Err(problem) = super::declared_checks(self.judge.0) {
             self.give_up(&format!("the declarations are wrong: {problem}"));
             return Ok(());
         }
@@ -276,12 +276,12 @@ impl<'a> Check<'a> {
     }
 
     fn declared(&self, table: &str, action: OwnershipAction) -> Option<&'a Ownership> {
-        let mut all = super::ownership_of(&self.judge.0).iter();
+        let mut all = super::ownership_of(self.judge.0).iter();
         all.find(|it| it.table == table && it.action == action)
     }
 
     fn has_check(&self, table: &str) -> bool {
-        super::ownership_of(&self.judge.0)
+        super::ownership_of(self.judge.0)
             .iter()
             .any(|it| it.table == table)
     }

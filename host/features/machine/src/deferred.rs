@@ -1,7 +1,7 @@
 //! Notes what replayed commands do to timers and to requests of the outbox, for `hostctl log show`. Each row has the
 //! revision of its last write, which is the cause of whatever happens to it next.
 //!
-//! The state must not depend on it.
+//! It must not know: how commands are applied. The state must not depend on it.
 
 use std::collections::BTreeMap;
 
@@ -62,10 +62,10 @@ pub struct DeferredChange {
 }
 
 /// The tables of timers and requests.
-pub(super) const TABLES: &[Table] = &[Table::TimerById, Table::Request, Table::FailedRequest];
+pub(crate) const TABLES: &[Table] = &[Table::TimerById, Table::Request, Table::FailedRequest];
 
 /// The changes of one entry, in order.
-pub(super) fn changes_in(merged: &[Merged]) -> Result<Vec<DeferredChange>, Fault> {
+pub(crate) fn changes_in(merged: &[Merged]) -> Result<Vec<DeferredChange>, Fault> {
     let mut changes = Changes(Vec::new());
     for merged in merged {
         changes.note_timers(merged)?;

@@ -1,6 +1,4 @@
 //! Which time zones the cluster has.
-//!
-//! It must not know: who asks.
 
 use hostd_kernel::time::zones;
 use hostd_protocol::Command;
