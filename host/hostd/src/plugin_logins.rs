@@ -212,7 +212,7 @@ pub(crate) fn check(view: &View, caller: &Caller) -> Result<(), Failure> {
     }
     if view
         .logins()
-        .has_ended((identity, claims), 0)
+        .has_ended(identity, claims, 0)
         .map_err(unreadable)?
     {
         return Err(ended());

@@ -198,7 +198,7 @@ impl Observer {
         let schema = catalogue.get(plugin).map(|it| &**it.plugin.schema());
         let correction = dates.correction_at(moment.now);
         let name = cause.name(schema, hostd_schema::Dates(correction));
-        end_run(&mut messages, (plugin, &name, caller), failure);
+        end_run(&mut messages, plugin, &name, caller, failure);
         to_node_log(catalogue, &messages);
         if let Some(logs) = &self.logs {
             let date = moment.now.saturating_add_signed(correction);

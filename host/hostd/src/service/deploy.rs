@@ -39,7 +39,7 @@ pub(crate) async fn deploy(
             };
             let next =
                 view.deploys()
-                    .confirmed_deploy(principal, (application, versions), confirmation);
+                    .confirmed_deploy(principal, application, versions, confirmation);
             Ok(next
                 .map_err(fault)??
                 .map_or(Next::Answer(Response::Reply(Reply::Ok)), Next::Log))
@@ -151,7 +151,7 @@ async fn compile_declared(
         if let Some(confirmation) = &request.confirmation {
             let checked = view
                 .deploys()
-                .check_run((application, &digests), confirmation);
+                .check_run(application, &digests, confirmation);
             checked.map_err(fault)??;
         }
         let compile = async || {

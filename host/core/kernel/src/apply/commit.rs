@@ -225,9 +225,15 @@ impl Kernel {
         let installed = part.installed;
         let shapes = installed.plugin.shapes();
         if !shapes.is_empty() && self.cluster_version() >= VERSION_SCHEMA {
-            let plugin = (installed.id, part.databases());
             let (layers, noted) = (&mut *self.state.layers, &mut self.state.noted_shapes);
-            writers::note(layers, noted, plugin, shapes, writes)?;
+            writers::note(
+                layers,
+                noted,
+                installed.id,
+                part.databases(),
+                shapes,
+                writes,
+            )?;
         }
         // A command that replaces a database restarts the migration instead.
         if part.databases.is_none() && !self.state.migrations.is_empty() {

@@ -36,9 +36,19 @@ impl Kernel {
                 bytes,
             } => {
                 let state = &mut self.state;
-                let at = (moment.revision, state.system.running.steady);
-                let piece = (offset, &*bytes);
-                uploads::add(&mut state.layers, &state.limits, at, (digest, total), piece)
+                let piece = uploads::Piece {
+                    digest,
+                    total,
+                    offset,
+                    bytes: &bytes,
+                };
+                uploads::add(
+                    &mut state.layers,
+                    &state.limits,
+                    moment.revision,
+                    state.system.running.steady,
+                    piece,
+                )
             }
             PluginChange::Activate { digest, replace } => self.activate(
                 moment,

@@ -135,7 +135,8 @@ impl History {
 
     /// Notes that `next` is to take over from `running`, whose tables and fields are not set aside.
     pub(crate) fn set_aside(
-        (layers, moment): (&mut Layers, &Moment<'_>),
+        layers: &mut Layers,
+        moment: &Moment<'_>,
         plugin: u32,
         [running, next]: [&Schema; 2],
         is_rollback: bool,
@@ -186,8 +187,10 @@ impl History {
 
     /// Records a version that takes over. `record` and `running` are still those of the version before it.
     pub(crate) fn record(
-        (layers, moment): (&mut Layers, &Moment<'_>),
-        (record, running): (&Record, Option<&Plugin>),
+        layers: &mut Layers,
+        moment: &Moment<'_>,
+        record: &Record,
+        running: Option<&Plugin>,
         next: &Plugin,
         is_empty: bool,
     ) -> Result<(), Fault> {
@@ -234,7 +237,8 @@ impl History {
 
     /// Checks a version against the history of a plugin that has data.
     pub fn review(
-        (layers, catalogue): (&Layers, &Catalogue),
+        layers: &Layers,
+        catalogue: &Catalogue,
         record: &Record,
         (next, migrates): (&Plugin, bool),
         way: Way,
@@ -273,7 +277,7 @@ impl History {
             }
             Standing::Ahead(undone) => {
                 let running = running.filter(|_| reverts);
-                history.take_back(running, (next, way), &undone, findings)
+                history.take_back(running, next, way, &undone, findings)
             }
             Standing::Diverged {
                 step,
@@ -323,7 +327,8 @@ impl History {
     fn take_back(
         &self,
         running: Option<&Plugin>,
-        (next, way): (&Plugin, Way),
+        next: &Plugin,
+        way: Way,
         undone: &[String],
         findings: &mut Vec<Finding>,
     ) -> Option<Chain> {

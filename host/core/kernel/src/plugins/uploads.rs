@@ -51,13 +51,28 @@ pub fn is_full(layers: &Layers, limits: &Limits, digest: &[u8; 32]) -> Result<bo
     Ok(places >= limits.uploads_max)
 }
 
+/// A part of a component.
+pub(crate) struct Piece<'a> {
+    /// Digest of the whole component.
+    pub(crate) digest: [u8; 32],
+    /// Size of the whole component, in bytes.
+    pub(crate) total: u64,
+    pub(crate) offset: u64,
+    pub(crate) bytes: &'a [u8],
+}
+
 /// Adds a piece to an upload. The reply is the number of bytes received so far.
 pub(crate) fn add(
     layers: &mut Layers,
     limits: &Limits,
-    (revision, steady): (Revision, TimeNs),
-    (digest, total): ([u8; 32], u64),
-    (offset, bytes): (u64, &[u8]),
+    revision: Revision,
+    steady: TimeNs,
+    Piece {
+        digest,
+        total,
+        offset,
+        bytes,
+    }: Piece<'_>,
 ) -> Result<Outcome, Fault> {
     let refuse = |code, message: String| Ok(Err(Rejection::new(code, message)));
     let limit = limits.component_bytes_max;

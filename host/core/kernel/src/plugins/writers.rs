@@ -59,7 +59,8 @@ impl NotedShapes {
 pub(crate) fn note(
     layers: &mut Layers,
     noted: &mut NotedShapes,
-    (plugin, databases): (u32, &[Database]),
+    plugin: u32,
+    databases: &[Database],
     shapes: &[Shape],
     writes: &mut Writes,
 ) -> Result<(), Fault> {
@@ -95,11 +96,11 @@ pub(crate) fn note(
 
 /// Adds the row for the running version's shape of the table with this prefix.
 pub fn note_table(installed: &Installed, prefix: &[u8], writes: &mut Writes) {
-    note_shape((installed.id, &installed.plugin), prefix, writes);
+    note_shape(installed.id, &installed.plugin, prefix, writes);
 }
 
 /// The same for any version of the plugin with this id.
-pub(crate) fn note_shape((plugin, version): (u32, &Plugin), prefix: &[u8], writes: &mut Writes) {
+pub(crate) fn note_shape(plugin: u32, version: &Plugin, prefix: &[u8], writes: &mut Writes) {
     for shape in version.shapes().iter().filter(|it| it.prefix == prefix) {
         writes.insert(row_key(plugin, shape), Some(shape.json.clone()));
     }
@@ -305,8 +306,14 @@ pub fn check(
         lost_collections(layers, record, running, takeover, &mut report)?;
     }
     unset_counters(layers, record, chain, &mut report)?;
-    let versions = (running.map(|it| &*it.settings), &*next.settings);
-    crate::data::settings::check_upgrade(layers, name, versions, next.digest(), &mut report)?;
+    crate::data::settings::check_upgrade(
+        layers,
+        name,
+        running.map(|it| &*it.settings),
+        &next.settings,
+        next.digest(),
+        &mut report,
+    )?;
     Ok(report)
 }
 

@@ -232,10 +232,11 @@ fn run(
     caller.time.note(finished.time_use);
     caller.generator.has_secrets |= finished.has_secrets;
     let rejection = outcome.as_ref().ok().and_then(|it| it.as_ref().err());
-    let whose = (callee.name, command.as_str(), callee.identity.as_str());
     end_run(
         &mut finished.messages,
-        whose,
+        callee.name,
+        command.as_str(),
+        callee.identity.as_str(),
         rejection.filter(|it| is_failure(it)),
     );
     scope.output.adopt(finished.messages);

@@ -120,7 +120,9 @@ pub fn is_failure(rejection: &Rejection) -> bool {
 /// Adds a run's failure to its messages, and says whose they are. Those of its callees have their own runs.
 pub fn end_run(
     messages: &mut Vec<Message>,
-    (plugin, command, caller): (&Arc<str>, &str, &str),
+    plugin: &Arc<str>,
+    command: &str,
+    caller: &str,
     failure: Option<&Rejection>,
 ) {
     let reason = messages.pop_if(|last| last.kind == MessageKind::Reason);
@@ -438,7 +440,7 @@ mod tests {
     fn the_log_has_the_reason_that_a_rejection_leaves_out() {
         let mut messages = vec![Message::reason("a.ts:1: no")];
         let failure = Rejection::new(RejectionCode::Trapped, "it panicked");
-        end_run(&mut messages, (&"shop".into(), "buy", ""), Some(&failure));
+        end_run(&mut messages, &"shop".into(), "buy", "", Some(&failure));
         let kept: Vec<_> = messages.iter().map(|it| (&it.kind, &*it.text)).collect();
         assert_eq!(kept, [(&MessageKind::Failure(failure.code), "a.ts:1: no")]);
     }

@@ -32,7 +32,7 @@ impl Sessions {
                 self.admit_session((*session, *sequence), *acknowledged, principal, now, limits)
             }
             Once::Key(key) | Once::KeyAttempt(key) => {
-                self.admit_key((key, of), principal, now, limits)
+                self.admit_key(key, of, principal, now, limits)
             }
         }
     }
@@ -137,7 +137,8 @@ impl Sessions {
 
     fn admit_key(
         &mut self,
-        (key, of): (&str, Option<CallIdentity>),
+        key: &str,
+        of: Option<CallIdentity>,
         principal: &str,
         now: TimeNs,
         limits: &Limits,

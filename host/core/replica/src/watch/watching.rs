@@ -211,7 +211,8 @@ impl InitialSnapshot {
             .view
             .watches()
             .initial_snapshot(
-                (plugin, self.database),
+                plugin,
+                self.database,
                 &self.prefix,
                 &self.cursor,
                 INITIAL_SNAPSHOT_PAGE_BYTES,

@@ -188,7 +188,8 @@ fn restore_into(
         position,
         begin,
         snapshot.chunks(),
-        (&restoration.cluster, &membership),
+        &restoration.cluster,
+        &membership,
     )
     .map_err(|source| match source {
         InstallError::Fault(Fault::Engine(reason)) => SnapshotError::Unsupported {

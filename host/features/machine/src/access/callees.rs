@@ -58,7 +58,7 @@ impl Directory for Callees {
             })?;
         target.check_arguments(&arguments, VERSION_CALLS)?;
         let identity = [policy::PLUGIN_PREFIX, caller.name].concat();
-        policy::check_trigger((&identity, None), &target.spec, || false)?;
+        policy::check_trigger(&identity, None, &target.spec, || false)?;
         policy::judge_call(
             &self.policy,
             VERSION_CALLS,

@@ -163,7 +163,8 @@ pub(crate) fn revoke_all(layers: &mut Layers, revision: Revision) -> Result<(), 
 pub(crate) fn check(
     layers: &Layers,
     now: TimeNs,
-    (id, digest): (&str, [u8; 32]),
+    id: &str,
+    digest: [u8; 32],
     node: NodeId,
 ) -> Result<Result<(), Rejection>, Fault> {
     let mut tokens = Tokens::load(layers)?;

@@ -341,7 +341,7 @@ impl Audit {
         }
         let callees = (!installed.plugin.schema().calls.is_empty())
             .then(|| QueryInstances::new(Arc::clone(&view.engine), view.pool_checkpoint()));
-        let mut task = view.read_task((installed, self.next.1 as u32), (time, 0), layers, callees);
+        let mut task = view.read_task(installed, self.next.1 as u32, time, 0, layers, callees);
         task.attachment = Some(Arc::clone(&self.pending) as _);
         let finished = instance.call(task, command, arguments, &self.patterns);
         *kept = Some(instance).filter(|it| it.is_reusable());

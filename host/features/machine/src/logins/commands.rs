@@ -26,7 +26,8 @@ impl Machine {
         let count = logins.end_all(
             &self.kernel.state.layers,
             &mut writes,
-            (&asked.user, None),
+            &asked.user,
+            None,
             moment.now,
         )?;
         self.write(writes, moment.revision)?;
@@ -78,7 +79,8 @@ impl Machine {
             logins.end_all(
                 &self.kernel.state.layers,
                 &mut writes,
-                (user, None),
+                user,
+                None,
                 moment.now,
             )?;
         }

@@ -90,7 +90,8 @@ fn log_in(
     logins.add(
         &task.layers,
         writes,
-        (id_of(&task.layers, &token)?, task.claims.login.as_deref()),
+        id_of(&task.layers, &token)?,
+        task.claims.login.as_deref(),
         &login,
         now,
     )?;
@@ -112,7 +113,7 @@ fn log_out_all(
         task.time.now(),
         task.claims.login.as_deref().filter(|_| keep_current),
     );
-    Ok((logins.end_all(&task.layers, writes, (&user, kept), now)?,))
+    Ok((logins.end_all(&task.layers, writes, &user, kept, now)?,))
 }
 
 /// Reports a command that has changed or removed a password's hash, and has ended the logins of no user. Cascades have run by now.

@@ -160,7 +160,8 @@ impl Logins {
         self,
         layers: &Layers,
         writes: &mut Writes,
-        (id, current): (String, Option<&str>),
+        id: String,
+        current: Option<&str>,
         login: &Stored,
         now: TimeNs,
     ) -> Result<(), Fault> {
@@ -208,7 +209,8 @@ impl Logins {
         self,
         layers: &Layers,
         writes: &mut Writes,
-        (user, kept): (&str, Option<&str>),
+        user: &str,
+        kept: Option<&str>,
         now: TimeNs,
     ) -> Result<u32, Fault> {
         let mut count = 0;

@@ -83,12 +83,17 @@ impl LoginsReader<'_> {
     }
 
     /// Whether a caller's claims name a login that has ended, or is expired at `now`.
-    pub fn has_ended(&self, caller: (&str, Option<&Claims>), now: TimeNs) -> Result<bool, Fault> {
+    pub fn has_ended(
+        &self,
+        identity: &str,
+        claims: Option<&Claims>,
+        now: TimeNs,
+    ) -> Result<bool, Fault> {
         issuers::has_login_ended(
             self.catalogue,
             self.layers,
-            caller.0,
-            caller.1,
+            identity,
+            claims,
             now.max(self.time),
         )
     }

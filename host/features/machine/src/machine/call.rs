@@ -225,7 +225,7 @@ impl Machine {
             &*self.features.policy,
             self.kernel.state.system.cluster_version(),
         );
-        policy::judge_trigger(rules, version, (call.principal, call.claims), &target.spec)?;
+        policy::judge_trigger(rules, version, call.principal, call.claims, &target.spec)?;
         target.check_arguments(call.arguments, version)?;
         policy::judge_call(rules, version, call.principal, &target.spec, call.arguments)?;
         guards::check_caller(target, rules, call.principal, version)?;

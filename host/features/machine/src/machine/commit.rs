@@ -144,13 +144,20 @@ impl Followers<'_> {
             }
         }
         let installed = part.after();
-        let (rows, version) = ((&*kernel.state.layers, writes), kernel.cluster_version());
+        let (layers, version) = (&*kernel.state.layers, kernel.cluster_version());
         if installed.plugin.watched().is_empty() {
             // Only the change feed needs these writes, and it keeps no values.
-            return (self.collector).note(installed, rows, (expired, Dates::default()), version);
+            return (self.collector).note(
+                installed,
+                layers,
+                writes,
+                expired,
+                Dates::default(),
+                version,
+            );
         }
         let dates = kernel.schema_dates(moment);
-        (self.collector).note(installed, rows, (expired, dates), version)?;
+        (self.collector).note(installed, layers, writes, expired, dates, version)?;
         let is_shown = |row_key: &[u8]| {
             let own = installed.own_key(row_key);
             own.is_some_and(|(_, key)| installed.plugin.watched().of(key).is_some())

@@ -80,7 +80,8 @@ pub fn restore(
     expected: Position,
     begin: Position,
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
-    (cluster, membership): (&str, &[u8]),
+    cluster: &str,
+    membership: &[u8],
 ) -> Result<bool, InstallError> {
     let engine = Arc::new(Arc::unwrap_or_clone(engine).for_restore());
     let mut machine = Machine::open(engine, backend).map_err(|error| match error {

@@ -161,7 +161,7 @@ fn may_run(state: &State, rules: &Policy, command: &Command) -> Result<(), Rejec
     let version = state.system.cluster_version();
     target.check_arguments(arguments, version)?;
     let (identity, _) = policy::caller_of(rules, principal);
-    policy::judge_trigger(rules, version, (identity, None), &target.spec)?;
+    policy::judge_trigger(rules, version, identity, None, &target.spec)?;
     policy::judge_call(rules, version, identity, &target.spec, arguments)?;
     // Whether it calls a plugin that is migrated would show only when the calls before it have taken effect.
     let waits = || match version {

@@ -182,28 +182,20 @@ impl<'a> Queue<'a> {
     /// Counts a pending request towards the backlog (1), or releases it (-1). That is apart from removing it, so that its
     /// handler finds room for the next request.
     pub(crate) fn count_pending(&mut self, request: &Request, change: i64) -> Result<(), Fault> {
-        self.count(
-            &request.plugin,
-            (change, 0),
-            change * request.bytes() as i64,
-        )
+        self.count(&request.plugin, change, 0, change * request.bytes() as i64)
     }
 
     /// The same for a failed request.
     pub(crate) fn count_failed(&mut self, failed: &Failed, change: i64) -> Result<(), Fault> {
         self.count(
             &failed.request.plugin,
-            (0, change),
+            0,
+            change,
             change * failed.bytes() as i64,
         )
     }
 
-    fn count(
-        &mut self,
-        plugin: &str,
-        (pending, failed): (i64, i64),
-        bytes: i64,
-    ) -> Result<(), Fault> {
+    fn count(&mut self, plugin: &str, pending: i64, failed: i64, bytes: i64) -> Result<(), Fault> {
         let add = |count: u64, change| count.checked_add_signed(change).ok_or_else(damaged);
         let key = self.backlog_key();
         let mut backlog: Backlog = self.get(&key)?.ok_or_else(damaged)?;

@@ -66,10 +66,13 @@ impl Machine {
         if let Some(checker) = self.recorder.as_mut().and_then(|it| it.checker.as_mut())
             && let Some((view, call)) = checker.running.take()
         {
-            let judges = (&checker.checks, &checker.pool);
-            return view
-                .ownership()
-                .breaches(judges, &call, sent, Some(outcome));
+            return view.ownership().breaches(
+                &checker.checks,
+                &checker.pool,
+                &call,
+                sent,
+                Some(outcome),
+            );
         }
         Ok(Vec::new())
     }

@@ -89,7 +89,7 @@ impl Replay {
         let moving = Moving::detached(old, next, accounting, chain);
         let mut migrator = self.machine.kernel.migrator(&moment);
         let mut converter = Converter::new(&mut migrator, old, &moving)?;
-        match converted(&mut converter, (old, &moving), &record.effects) {
+        match converted(&mut converter, old, &moving, &record.effects) {
             Ok(changes) => record.effects.changes = changes,
             Err(halt) => {
                 return Ok(Err(format!(
@@ -105,7 +105,8 @@ impl Replay {
 /// The changes after the rows before and the rows after were converted.
 fn converted(
     converter: &mut Converter<'_, '_>,
-    (old, moving): (&Installed, &Moving),
+    old: &Installed,
+    moving: &Moving,
     effects: &Effects,
 ) -> Result<Changes, Halt> {
     let (own, mut changes): (Changes, Changes) = (effects.changes.clone().into_iter())

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hostd_kernel::data::tables::indexes::Bounds;
 use hostd_kernel::data::tables::indexes::{self, Indexes};
 use hostd_kernel::plugins::catalogue::Installed;
 use hostd_kernel::plugins::migrations::commands::convert::Converter;
@@ -66,7 +67,8 @@ impl Conversion {
         &mut self,
         machine: &mut Machine,
         own: Vec<Key>,
-        (source, real): (&Layers, Vec<Key>),
+        source: &Layers,
+        real: Vec<Key>,
     ) -> Result<(), Halt> {
         let now = machine.time();
         if let Some(accounting) = &mut self.moving.row.accounting {
@@ -152,9 +154,13 @@ pub(super) fn put_with_entries(
     let writes = writes(&rows);
     let now = Revision::start_of(machine.kernel.state.position.map_or(0, |it| it.index + 1));
     for space in own.record.spaces().filter(|_| !writes.is_empty()) {
-        let bounds = (space, own.limits.key_bytes_max);
+        let bounds = Bounds {
+            space,
+            key_bytes_max: own.limits.key_bytes_max,
+        };
         let entries = added.entries(
-            (&machine.kernel.state.layers, own.plugin.layouts()),
+            &machine.kernel.state.layers,
+            own.plugin.layouts(),
             bounds,
             &writes,
         )??;

@@ -166,7 +166,7 @@ impl Replay {
                 .cloned()
                 .collect();
             keys.retain(|key| is_shared(key) && !conversion.has_made(key));
-            conversion.replace(&mut self.machine, own_keys, (&real.layers, keys))
+            conversion.replace(&mut self.machine, own_keys, &real.layers, keys)
         } else {
             keys.retain(is_shared);
             let rows = differing(state, &real.layers, keys)?;

@@ -53,7 +53,7 @@ impl<'a> Settings<'a> {
             } else if is_removal {
                 Ok(None)
             } else {
-                self.setting_row((principal, plugin), name, value)
+                self.setting_row(principal, plugin, name, value)
             };
             match row {
                 Ok(row) => {
@@ -75,7 +75,8 @@ impl<'a> Settings<'a> {
     /// The row for a value, which is none for the default. The error never quotes the value.
     fn setting_row(
         &self,
-        (principal, plugin): (&str, &str),
+        principal: &str,
+        plugin: &str,
         name: &str,
         value: &SettingValue,
     ) -> Result<Option<Stored>, String> {

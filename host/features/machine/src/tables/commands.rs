@@ -37,7 +37,7 @@ impl Machine {
             Ok(written.map(Written::to_reply))
         };
         match write.once.clone().map(Once::Key) {
-            Some(once) => self.run_once((&once, encode(write)), principal, edit, |_| true),
+            Some(once) => self.run_once(&once, encode(write), principal, edit, |_| true),
             None => edit(self),
         }
     }
@@ -63,13 +63,14 @@ impl Machine {
         let is_last =
             |it: &Reply| Stepped::from_reply(it).is_some_and(|it| it.phase == Phase::Done);
         let once = Once::Key(change.once.clone());
-        self.run_once((&once, encode(change)), principal, step, is_last)
+        self.run_once(&once, encode(change), principal, step, is_last)
     }
 
     /// Runs a command unless its idempotency key has an outcome. The key keeps a lasting rejection, or a reply that `is_last`.
     fn run_once(
         &mut self,
-        (once, content): (&Once, Vec<u8>),
+        once: &Once,
+        content: Vec<u8>,
         principal: &str,
         run: impl FnOnce(&mut Self) -> Result<Outcome, Fault>,
         is_last: impl FnOnce(&Reply) -> bool,
@@ -175,18 +176,20 @@ impl Machine {
         self.kernel.state.system.running.fuel += fuel;
         let recorded = plugins.iter().filter(|_| self.recorder.is_some());
         let recorded: Vec<_> = recorded.map(|it| (*it, changes(it, &writes))).collect();
-        let overwritten =
-            self.bulk(moment)
-                .overwritten((write, &places), &writes, checked.counts)?;
+        let overwritten = self
+            .bulk(moment)
+            .overwritten(write, &places, &writes, checked.counts)?;
         let users = self.changed_accounts(&plugins, &writes)?;
         let committed = match (checked.refused.pop(), write.purpose) {
-            (None, _) => match self
-                .bulk(moment)
-                .check_journal((write, places[0]), overwritten.as_deref())
-            {
-                Ok(()) => self.commit_rows(moment, &plugins, writes)?,
-                refused => refused,
-            },
+            (None, _) => {
+                match self
+                    .bulk(moment)
+                    .check_journal(write, places[0], overwritten.as_deref())
+                {
+                    Ok(()) => self.commit_rows(moment, &plugins, writes)?,
+                    refused => refused,
+                }
+            }
             (Some((number, refusal)), Purpose::Import(step)) => {
                 Err(at_row(step.from + number, refusal))
             }
@@ -199,7 +202,7 @@ impl Machine {
         self.kernel.state.layers.forget_reads();
         if let (Ok(()), Purpose::Import(step)) = (&committed, write.purpose) {
             self.bulk(moment)
-                .keep_overwritten((write, places[0]), step, overwritten)?;
+                .keep_overwritten(write, places[0], step, overwritten)?;
         }
         Ok(committed.map(|()| {
             let written = Written {

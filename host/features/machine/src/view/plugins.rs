@@ -179,7 +179,8 @@ impl<'a> PluginsReader<'a> {
         let way = Way::of(reverts, view.cluster_version());
         let review = record.filter(has_history).map(|record| {
             History::review(
-                (&view.layers, &view.catalogue),
+                &view.layers,
+                &view.catalogue,
                 record,
                 (plugin, migrates),
                 way,

@@ -169,7 +169,9 @@ impl View {
     /// The `PATH:LINE` at which a caller's command has last failed: the write with this revision, or else a read on this node.
     pub fn place_of_failure(
         &self,
-        (plugin, command, caller): (&str, &str, &str),
+        plugin: &str,
+        command: &str,
+        caller: &str,
         write: Option<Revision>,
     ) -> Option<String> {
         let kept = self.logs.as_ref()?.of(plugin);
@@ -196,9 +198,14 @@ impl View {
                 .catalogue
                 .resolve(call.plugin.as_deref(), &call.command)
         {
-            let whose = (&target.installed.name, &*target.description().name, caller);
             let mut messages = Vec::new();
-            end_run(&mut messages, whose, Some(rejection));
+            end_run(
+                &mut messages,
+                &target.installed.name,
+                &target.description().name,
+                caller,
+                Some(rejection),
+            );
             let at = logs.of_read(self.time, &self.dates);
             logs.add(&self.catalogue, at, messages);
         }
@@ -345,10 +352,7 @@ impl View {
             QueryTime::At(time) => (time.max(self.time), time.max(self.time)),
             QueryTime::UpTo(latest) => (self.time, latest),
         };
-        let has_ended = |time| {
-            self.logins()
-                .has_ended((query.principal, query.claims), time)
-        };
+        let has_ended = |time| self.logins().has_ended(query.principal, query.claims, time);
         if has_ended(latest)? {
             // If it expires within the range, the outcome depends on the exact time.
             return Ok(has_ended(now)?.then(|| answer(Ran::refused(login_has_ended()), 0)));
@@ -422,7 +426,7 @@ impl View {
         // It needs more slots each time, and no more than one for each level of calls.
         let mut reserved = None;
         loop {
-            let ran = self.run_plugin((target, database), query, run.clone(), reserved)?;
+            let ran = self.run_plugin(target, database, query, run.clone(), reserved)?;
             reserved = ran.slots_needed;
             if reserved.is_none() || run.budget != Budget::Full {
                 return Ok(ran);
@@ -433,7 +437,8 @@ impl View {
     /// Runs the plugin once. With `reserved`, it first waits until it has so many slots for itself and its callees.
     fn run_plugin<'a>(
         &self,
-        (target, database): (&'a Target, u32),
+        target: &'a Target,
+        database: u32,
         query: Query<'_>,
         run: Run,
         reserved: Option<usize>,
@@ -464,7 +469,7 @@ impl View {
         let mut layers = Box::new(self.layers.snapshot());
         layers.reads = is_tracked.then(Box::default);
         let installed = &target.installed;
-        let mut task = self.read_task((installed, database), (time, number), layers, instances);
+        let mut task = self.read_task(installed, database, time, number, layers, instances);
         task.caller = installed.plugin.caller(query.principal);
         task.claims = installed.plugin.claims(query.claims);
         let command = &target.description().name;
@@ -503,8 +508,13 @@ impl View {
         let invalid = reply.and_then(|reply| schema.check_answer(declared, reply).err());
         let failure = failure.or(invalid.as_ref());
         if failure.is_some() || !finished.messages.is_empty() {
-            let whose = (&target.installed.name, command.as_str(), query.principal);
-            end_run(&mut finished.messages, whose, failure);
+            end_run(
+                &mut finished.messages,
+                &target.installed.name,
+                command.as_str(),
+                query.principal,
+                failure,
+            );
         }
         Ok(Ran {
             counters: Some(counters),
@@ -534,8 +544,10 @@ impl View {
     #[inline]
     pub(crate) fn read_task(
         &self,
-        (installed, database): (&Installed, u32),
-        (time, number): (CommandTime, u64),
+        installed: &Installed,
+        database: u32,
+        time: CommandTime,
+        number: u64,
         layers: Box<Layers>,
         callees: Option<QueryInstances>,
     ) -> Box<Task> {

@@ -18,7 +18,7 @@ impl View {
         digest: [u8; 32],
         node: NodeId,
     ) -> Result<Result<(), Rejection>, Fault> {
-        tokens::check(&self.layers, now, (id, digest), node)
+        tokens::check(&self.layers, now, id, digest, node)
     }
 
     /// The tokens that are valid at this time, by id, with the dates on which they expire.

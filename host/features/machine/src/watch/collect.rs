@@ -112,8 +112,10 @@ impl Collector {
     pub(crate) fn note(
         &mut self,
         installed: &Installed,
-        (layers, writes): (&Layers, &Writes),
-        (expired, dates): (bool, Dates),
+        layers: &Layers,
+        writes: &Writes,
+        expired: bool,
+        dates: Dates,
         cluster_version: u32,
     ) -> Result<(), Fault> {
         if let Some(feed) = &mut self.feed {

@@ -31,13 +31,13 @@ impl Machine {
             Ok(target) => target,
             Err(rejection) => return Ok(Err(rejection)),
         };
-        let caller = (call.principal, call.claims);
         let (installed, command) = (&target.installed, target.spec.declared());
         // The node may have verified it for another version of the plugin.
         if let Err(rejection) = policy::judge_trigger(
             &self.features.policy,
             self.cluster_version(),
-            caller,
+            call.principal,
+            call.claims,
             &target.spec,
         ) {
             return Ok(Err(self.refuse_delivery(moment, call, rejection)));
@@ -45,7 +45,7 @@ impl Machine {
         let layers = &mut self.kernel.state.layers;
         deliveries::sweep(layers, moment.now, SWEPT_BY_DELIVERY, moment.revision)?;
         let DeliveryKey { content, id } = DeliveryKey::parse(key);
-        let without_id = Delivery::new(installed.id, caller, content);
+        let without_id = Delivery::new(installed.id, call.principal, call.claims, content);
         let with_id = id.map(|id| without_id.with_id(id));
         let delivery = with_id.as_ref().unwrap_or(&without_id);
         let layers = &self.kernel.state.layers;

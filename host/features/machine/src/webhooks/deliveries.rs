@@ -58,12 +58,8 @@ pub(crate) struct First {
 }
 
 impl Delivery {
-    /// `caller` has the name of the secret and the style of the signature.
-    pub(crate) fn new(
-        plugin: u32,
-        (identity, claims): (&str, Option<&Claims>),
-        content: &str,
-    ) -> Self {
+    /// The caller has the name of the secret and the style of the signature.
+    pub(crate) fn new(plugin: u32, identity: &str, claims: Option<&Claims>, content: &str) -> Self {
         let caller = (identity, claims.map(|it| &it.json));
         let parts = encode(&(plugin, caller, content));
         let digest = blake3::hash(&parts).into();

@@ -129,7 +129,7 @@ fn a_string_in_pieces_is_sent_whole_unless_only_a_part_has_changed() {
         let cursor = InitialSnapshotCursor::default();
         let page = view
             .watches()
-            .initial_snapshot((Some("kv"), None), b"", &cursor, 1);
+            .initial_snapshot(Some("kv"), None, b"", &cursor, 1);
         (
             put.unwrap(),
             page.unwrap().keys[0].value.as_deref().map(<[u8]>::to_vec),
@@ -312,7 +312,7 @@ fn present_keys_are_read_in_pages_with_their_revisions() {
         while let Some(at) = cursor {
             let page = view
                 .watches()
-                .initial_snapshot((plugin, Some(0)), prefix.as_bytes(), &at, bytes_max)
+                .initial_snapshot(plugin, Some(0), prefix.as_bytes(), &at, bytes_max)
                 .unwrap();
             for key in page.keys {
                 let (name, value) = (show_bytes(&key.key), show_value(key.value.as_deref()));

@@ -452,7 +452,8 @@ pub(crate) fn check_command(
     judge_trigger(
         view.policy(),
         view.cluster_version(),
-        (&caller.identity, claims),
+        &caller.identity,
+        claims,
         &command.spec,
     )?;
     Ok(())

@@ -241,12 +241,12 @@ impl Tracer {
                 drop(timeout(APPLY_WAIT, applied.wait_for(|next| *next > revision.index)).await);
             }
             let (plugin, command) = line.command.split_once('.').unwrap_or_default();
-            let whose = (
+            line.reason = views.latest().place_of_failure(
                 hostd_protocol::database::split(plugin).0,
                 command,
-                &*line.caller,
+                &line.caller,
+                write,
             );
-            line.reason = views.latest().place_of_failure(whose, write);
             traces.write(line);
         });
     }

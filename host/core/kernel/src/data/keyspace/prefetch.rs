@@ -132,7 +132,7 @@ mod tests {
     }
 
     /// Checks what is predicted for the second call after the first one has used its keys.
-    fn assert_predicts((call, keys): (&str, &[&[u8]]), (next, expected): (&str, &[&[u8]])) {
+    fn assert_predicts(call: &str, keys: &[&[u8]], next: &str, expected: &[&[u8]]) {
         let patterns = KeyPatterns::default();
         let keys: Vec<Key> = keys.iter().copied().map(Key::from).collect();
         patterns.learn(&words(call), &keys);
@@ -153,17 +153,16 @@ mod tests {
     #[test]
     fn keys_are_predicted_from_text_and_numbers_among_the_arguments() {
         assert_predicts(
-            ("ada1 bob 1", &[b"a/ada1\0", b"total", b"a/bob\0"]),
-            ("cy dorothy 7", &[b"a/cy\0", b"a/dorothy\0"]),
+            "ada1 bob 1",
+            &[b"a/ada1\0", b"total", b"a/bob\0"],
+            "cy dorothy 7",
+            &[b"a/cy\0", b"a/dorothy\0"],
         );
-        assert_predicts(
-            ("x 258", &[b"t\x16\x01\x02"]),
-            ("y 772", &[b"t\x16\x03\x04"]),
-        );
-        assert_predicts(("x 258", &[b"t\x16\x01\x02"]), ("y z", &[]));
-        assert_predicts(("258", &[b"t\x16\x01\x02"]), ("7", &[b"t\x15\x07"]));
-        assert_predicts(("7", &[b"t\0\0\0\x07"]), ("258", &[b"t\0\0\x01\x02"]));
-        assert_predicts(("a b", &[b"/b"]), ("a", &[]));
-        assert_predicts((" 0", &[b"\0"]), (" 0", &[]));
+        assert_predicts("x 258", &[b"t\x16\x01\x02"], "y 772", &[b"t\x16\x03\x04"]);
+        assert_predicts("x 258", &[b"t\x16\x01\x02"], "y z", &[]);
+        assert_predicts("258", &[b"t\x16\x01\x02"], "7", &[b"t\x15\x07"]);
+        assert_predicts("7", &[b"t\0\0\0\x07"], "258", &[b"t\0\0\x01\x02"]);
+        assert_predicts("a b", &[b"/b"], "a", &[]);
+        assert_predicts(" 0", &[b"\0"], " 0", &[]);
     }
 }

@@ -83,7 +83,8 @@ pub fn stored(layers: &Layers, plugin: &str) -> Result<Vec<(String, Stored)>, Fa
 /// Makes a stored value secret.
 pub fn conceal(
     layers: &mut Layers,
-    (plugin, name): (&str, &str),
+    plugin: &str,
+    name: &str,
     revision: Revision,
 ) -> Result<(), Fault> {
     if let Some(mut stored) = layers.value::<Stored>(&key(plugin, name))? {
@@ -120,7 +121,8 @@ pub fn forget_misread(layers: &Layers, plugin: &str, next: &Settings) -> Result<
 pub(crate) fn check_upgrade(
     layers: &Layers,
     plugin: &str,
-    (running, next): (Option<&Settings>, &Settings),
+    running: Option<&Settings>,
+    next: &Settings,
     component: [u8; 32],
     report: &mut Report,
 ) -> Result<(), Fault> {

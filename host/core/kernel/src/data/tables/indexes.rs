@@ -13,6 +13,15 @@ use hostd_store::{
 use super::totals::{self, Deltas};
 use crate::Fault;
 
+/// Where index entries go, and how long their keys may be.
+#[derive(Clone, Copy)]
+pub struct Bounds {
+    /// The key space of their rows.
+    pub space: u32,
+    /// The plugin's limit for keys, in bytes.
+    pub key_bytes_max: u64,
+}
+
 /// Entries that one step of a sweep deletes. Fixed by the cluster version.
 const SWEEP_ROWS: usize = 2_000;
 
@@ -81,22 +90,24 @@ impl<'a> Indexes<'a> {
     /// be read, or a unique index would have two.
     pub fn entries(
         &self,
-        (layers, layouts): (&Layers, &Layouts),
-        bounds: (u32, u64),
+        layers: &Layers,
+        layouts: &Layouts,
+        bounds: Bounds,
         writes: &Writes,
     ) -> Result<Result<Writes, String>, Fault> {
-        let entries = self.entries_and_duplicates((layers, layouts), bounds, writes)?;
+        let entries = self.entries_and_duplicates(layers, layouts, bounds, writes)?;
         Ok(entries.and_then(Entries::without_duplicates))
     }
 
     /// As [`Self::entries`], but a duplicate is no error.
     pub(crate) fn entries_and_duplicates(
         &self,
-        (layers, layouts): (&Layers, &Layouts),
-        bounds: (u32, u64),
+        layers: &Layers,
+        layouts: &Layouts,
+        bounds: Bounds,
         writes: &Writes,
     ) -> Result<Result<Entries, String>, Fault> {
-        self.changes((layers, layouts), bounds, writes, |key| {
+        self.changes(layers, layouts, bounds, writes, |key| {
             Ok(layers.get(key)?.map(|row| row.value))
         })
     }
@@ -104,22 +115,27 @@ impl<'a> Indexes<'a> {
     /// The entries of stored rows that a scan has just read. The result is that of [`Self::entries`], with fewer look-ups.
     pub(crate) fn entries_of_stored(
         &self,
-        (layers, layouts): (&Layers, &Layouts),
-        bounds: (u32, u64),
+        layers: &Layers,
+        layouts: &Layouts,
+        bounds: Bounds,
         rows: &Writes,
     ) -> Result<Result<Entries, String>, Fault> {
         // A row's old entry is its new one. Removing it first only decides in which order an error names two duplicates,
         // and keeps a row that was written meanwhile from counting twice.
         let removes = (self.all.iter()).any(|(_, index)| index.unique || index.totals.is_some());
-        self.changes((layers, layouts), bounds, rows, |key| {
+        self.changes(layers, layouts, bounds, rows, |key| {
             Ok(removes.then(|| rows.get(key)?.clone()).flatten())
         })
     }
 
     fn changes(
         &self,
-        (layers, layouts): (&Layers, &Layouts),
-        (space, key_bytes_max): (u32, u64),
+        layers: &Layers,
+        layouts: &Layouts,
+        Bounds {
+            space,
+            key_bytes_max,
+        }: Bounds,
         writes: &Writes,
         old_value: impl Fn(&Key) -> Result<Option<Value>, Fault>,
     ) -> Result<Result<Entries, String>, Fault> {
@@ -164,7 +180,7 @@ impl<'a> Indexes<'a> {
                     if let Some(row) = row.filter(|row| {
                         order.depth.is_some() && layout.split(row, &mut fields).is_ok()
                     }) {
-                        deltas.add((layout, order), &space, (row, &fields), times);
+                        deltas.add(layout, order, &space, (row, &fields), times);
                     }
                 }
                 let problem = match write.as_deref().map(keys) {

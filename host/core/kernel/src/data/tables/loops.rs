@@ -88,9 +88,11 @@ impl Loops {
     /// Notes a batch, and returns the position for the next. It begins a loop unless the selection continues one.
     pub(super) fn note_batch(
         &mut self,
-        (table, selection): (u32, &Selection<'_>),
+        table: u32,
+        selection: &Selection<'_>,
         batch: Vec<Key>,
-        (position, has_ended): (&[u8], bool),
+        position: &[u8],
+        has_ended: bool,
     ) -> Vec<u8> {
         let known = selection.loop_number().filter(|it| self.get(*it).is_some());
         let number = known.unwrap_or_else(|| {

@@ -403,8 +403,13 @@ impl Tables<'_> {
             .map(|it| selection.position(Some(it)))
             .unwrap_or_default();
         if let Some(table) = looped.filter(|_| !position.is_empty()) {
-            let end = (&position[..], last.is_none());
-            position = (self.scratch.loops).note_batch((table, selection), batch, end);
+            position = (self.scratch.loops).note_batch(
+                table,
+                selection,
+                batch,
+                &position[..],
+                last.is_none(),
+            );
         }
         Ok(rows.after(&position))
     }

@@ -26,13 +26,14 @@ pub(crate) fn check_plain_key(layouts: &Layouts, key: &[u8]) -> Result<(), Rejec
 /// Why a key and a value that a plugin has made itself are too large, if they are a row or an index entry.
 pub(crate) fn large_pair(
     layouts: &Layouts,
-    (key, value): (&[u8], &[u8]),
+    key: &[u8],
+    value: &[u8],
     limits: &Limits,
 ) -> Option<Rejection> {
     let (table, order) = layouts.of_key(key)?;
     let row = if order.index.is_none() { value } else { &[] };
     if key.len() as u64 > limits.key_bytes_max {
-        return Some(large_key((table, order), key.len(), row, limits));
+        return Some(large_key(table, order, key.len(), row, limits));
     }
     (row.len() as u64 > limits.value_bytes_max).then(|| large_row(table, row, limits))
 }
@@ -40,13 +41,19 @@ pub(crate) fn large_pair(
 /// A row is over `value_bytes_max`.
 pub(super) fn large_row(table: &Layout, row: &[u8], limits: &Limits) -> Rejection {
     let what = format!("a row of the table '{}'", table.table().name);
-    let limit = ("value_bytes_max", limits.value_bytes_max);
-    too_large(&what, row.len(), limit, table.largest_field(row, None))
+    too_large(
+        &what,
+        row.len(),
+        "value_bytes_max",
+        limits.value_bytes_max,
+        table.largest_field(row, None),
+    )
 }
 
 /// The key of a row, or of one of its entries, is over `key_bytes_max`. `row` is empty if it is not known.
 pub(super) fn large_key(
-    (table, order): (&Layout, &Order),
+    table: &Layout,
+    order: &Order,
     key_bytes: usize,
     row: &[u8],
     limits: &Limits,
@@ -64,17 +71,23 @@ pub(super) fn large_key(
         fields.join(", "),
         declared.name
     );
-    let limit = ("key_bytes_max", limits.key_bytes_max);
     let field = table
         .largest_field(row, Some(order))
         .filter(|_| fields.len() > 1);
-    too_large(&what, key_bytes, limit, field)
+    too_large(
+        &what,
+        key_bytes,
+        "key_bytes_max",
+        limits.key_bytes_max,
+        field,
+    )
 }
 
 fn too_large(
     what: &str,
     bytes: usize,
-    (limit, max): (&str, u64),
+    limit: &str,
+    max: u64,
     field: Option<(&str, usize)>,
 ) -> Rejection {
     let field = field.map(|(name, bytes)| format!("; its largest field is `{name}` with {bytes}"));

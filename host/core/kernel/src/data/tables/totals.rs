@@ -16,7 +16,8 @@ impl Deltas {
     /// Counts a row so many times. One that cannot be read has no entries, and does not count.
     pub(super) fn add(
         &mut self,
-        (table, order): (&Layout, &Order),
+        table: &Layout,
+        order: &Order,
         space: &[u8],
         row: (&[u8], &Fields),
         times: i128,
@@ -48,7 +49,7 @@ pub fn decode(stored: &[u8]) -> Total {
 
 /// Fuel of finding a row's groups in an index that is partial, ignores case or is over a list. It is due also where no total
 /// changes in the end. Each item of a list has its own groups.
-fn groups_fuel((table, order): (&Layout, &Order), row: (&[u8], &Fields)) -> usize {
+fn groups_fuel(table: &Layout, order: &Order, row: (&[u8], &Fields)) -> usize {
     let mut fuel = order.condition_steps;
     if let Some(depth) = order
         .depth
@@ -85,8 +86,8 @@ impl Tables<'_> {
             }
             for (row, times) in [(old, -1), (new, 1)] {
                 if let Some(row) = row {
-                    spend(&mut self.fuel, groups_fuel((table, order), row))?;
-                    deltas.add((table, order), &self.space, row, times);
+                    spend(&mut self.fuel, groups_fuel(table, order, row))?;
+                    deltas.add(table, order, &self.space, row, times);
                 }
             }
             for (key, delta) in std::mem::take(&mut deltas).into_changes() {

@@ -46,7 +46,7 @@ impl Tables<'_> {
         let bytes = key.len() - self.space.len();
         if bytes as u64 > self.limits.key_bytes_max {
             return Err(
-                refusals::large_key((table, &table.orders[0]), bytes, row, self.limits).into(),
+                refusals::large_key(table, &table.orders[0], bytes, row, self.limits).into(),
             );
         }
         Ok(())
@@ -314,9 +314,7 @@ impl Tables<'_> {
                     },
                 );
                 if longest as u64 > self.limits.key_bytes_max {
-                    return Err(
-                        refusals::large_key((table, order), longest, row, self.limits).into(),
-                    );
+                    return Err(refusals::large_key(table, order, longest, row, self.limits).into());
                 }
                 found.map_err(|invalid| refusals::long_list(table, &invalid))?;
             }

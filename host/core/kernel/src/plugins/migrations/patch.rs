@@ -9,6 +9,7 @@ use hostd_store::{Layers, Span, Value, Writes, prefix_end, space_prefix};
 use super::{Moving, in_space};
 use crate::Fault;
 use crate::data::keyspace::databases::Database;
+use crate::data::tables::indexes::Bounds;
 use crate::data::tables::indexes::Indexes;
 use crate::data::tables::references::Check;
 use crate::plugins::catalogue::Installed;
@@ -48,7 +49,7 @@ pub fn writes(
             let (key, row) = item?;
             rows.push((key[start.len()..].to_vec(), row.value));
         }
-        match complete(layers, (installed, database), &moving.plugin, rows)? {
+        match complete(layers, installed, database, &moving.plugin, rows)? {
             Ok(writes) => all.extend(writes),
             refused => return Ok(refused),
         }
@@ -59,7 +60,8 @@ pub fn writes(
 /// The writes that give a database these rows of the version `next`, with their index entries and id sequences.
 pub(super) fn complete(
     layers: &Layers,
-    (installed, database): (&Installed, &Database),
+    installed: &Installed,
+    database: &Database,
     next: &Plugin,
     rows: Vec<(Vec<u8>, Value)>,
 ) -> Result<Result<Writes, String>, Fault> {
@@ -79,8 +81,11 @@ pub(super) fn complete(
     let indexes = Indexes::of(next.schema()).reading_stored_rows_with(installed.plugin.layouts());
     let mut entries = Writes::new();
     for space in database.spaces() {
-        let bounds = (space, installed.limits.key_bytes_max);
-        match indexes.entries((layers, next.layouts()), bounds, &writes)? {
+        let bounds = Bounds {
+            space,
+            key_bytes_max: installed.limits.key_bytes_max,
+        };
+        match indexes.entries(layers, next.layouts(), bounds, &writes)? {
             Ok(more) => entries.extend(more),
             refused => return Ok(refused),
         }

@@ -49,7 +49,9 @@ impl Functions {
     /// body, which are moved along.
     pub(super) fn instrument<'a>(
         &self,
-        (body, ty, results): (&FunctionBody<'_>, u32, BlockType),
+        body: &FunctionBody<'_>,
+        ty: u32,
+        results: BlockType,
         offsets: impl Iterator<Item = &'a mut u32>,
     ) -> Result<Function, Error> {
         let mut locals = Vec::new();

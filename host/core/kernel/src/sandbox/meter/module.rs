@@ -200,7 +200,7 @@ impl Reencode for Rewriter<'_> {
             _ => BlockType::FunctionType(functions.types.len() as u32 + ADDED + ty),
         };
         let offsets = self.lines.iter_mut().flat_map(|it| it.offsets_in(index));
-        code.function(&functions.instrument((&body, ty, results), offsets)?);
+        code.function(&functions.instrument(&body, ty, results, offsets)?);
         Ok(())
     }
 

@@ -392,11 +392,12 @@ pub(crate) fn judge(
 pub fn judge_trigger(
     policy: &Policy,
     cluster_version: u32,
-    caller: (&str, Option<&hostd_protocol::Claims>),
+    identity: &str,
+    claims: Option<&hostd_protocol::Claims>,
     spec: &CommandSpec,
 ) -> Result<(), Rejection> {
-    let is_admin = || refusal(policy, cluster_version, caller.0, Action::Administer).is_none();
-    check_trigger(caller, spec, is_admin)
+    let is_admin = || refusal(policy, cluster_version, identity, Action::Administer).is_none();
+    check_trigger(identity, claims, spec, is_admin)
 }
 
 /// Whether a command may be called with these arguments, in a cluster of this version.

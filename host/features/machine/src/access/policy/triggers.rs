@@ -12,7 +12,8 @@ pub(crate) fn is_delivery(identity: &str, claims: Option<&Claims>) -> bool {
 /// Keeps signed handlers and their deliveries to each other, and scheduled commands to admins.
 #[hostd_planted::site("signed-handler-is-open")]
 pub(crate) fn check_trigger(
-    (identity, claims): (&str, Option<&Claims>),
+    identity: &str,
+    claims: Option<&Claims>,
     spec: &CommandSpec,
     is_admin: impl FnOnce() -> bool,
 ) -> Result<(), Rejection> {

@@ -54,7 +54,8 @@ impl Bulk<'_> {
     /// What uncommitted writes overwrite; `None` unless they are a batch of an import that can be kept.
     pub(crate) fn overwritten(
         &self,
-        (write, places): (&Write, &[NamedTable<'_>]),
+        write: &Write,
+        places: &[NamedTable<'_>],
         writes: &Writes,
         counts: Counts,
     ) -> Result<Option<Vec<Overwritten>>, Fault> {
@@ -87,7 +88,8 @@ impl Bulk<'_> {
     /// Refuses the first batch of an import if no further journal can be kept. `rows` are those that it overwrites.
     pub(crate) fn check_journal(
         &self,
-        (write, place): (&Write, NamedTable<'_>),
+        write: &Write,
+        place: NamedTable<'_>,
         rows: Option<&[Overwritten]>,
     ) -> Result<(), Rejection> {
         match (write.purpose, rows) {
@@ -105,7 +107,8 @@ impl Bulk<'_> {
     #[hostd_planted::site("journal-misses-batch")]
     pub(crate) fn keep_overwritten(
         &mut self,
-        (write, place): (&Write, NamedTable<'_>),
+        write: &Write,
+        place: NamedTable<'_>,
         step: Step,
         rows: Option<Vec<Overwritten>>,
     ) -> Result<(), Fault> {
@@ -117,7 +120,7 @@ impl Bulk<'_> {
                 let table = super::kept_table(installed, place.layout, self.cx.next_number());
                 Entry {
                     tables: vec![table],
-                    ..self.new_entry((installed, &part.plugin), Kind::Imported, step)?
+                    ..self.new_entry(installed, &part.plugin, Kind::Imported, step)?
                 }
             }
             None => return Ok(()),

@@ -159,7 +159,7 @@ impl<'a> Bulk<'a> {
                 ref table,
                 above,
                 count,
-            } => self.reserve_ids((plugin, table), above, count),
+            } => self.reserve_ids(plugin, table, above, count),
             Action::Discard(id) => {
                 let entry = self.entry(plugin, id)?;
                 self.discard_entry(&entry)?;
@@ -256,7 +256,8 @@ impl<'a> Bulk<'a> {
     /// those being reverted last.
     fn new_entry(
         &mut self,
-        (installed, plugin): (&Installed, &str),
+        installed: &Installed,
+        plugin: &str,
         kind: Kind,
         import: Step,
     ) -> Result<Entry, Fault> {

@@ -8,7 +8,8 @@ use crate::tables::reads::edits::NamedTable;
 impl Bulk<'_> {
     pub(super) fn reserve_ids(
         &self,
-        (plugin, table): (&str, &str),
+        plugin: &str,
+        table: &str,
         above: i64,
         count: u64,
     ) -> Result<Next, Halt> {

@@ -48,7 +48,7 @@ impl Bulk<'_> {
             )));
         }
         self.refuse_during_upgrade(installed)?;
-        let mut entry = self.new_entry((installed, plugin), Kind::Staged, import)?;
+        let mut entry = self.new_entry(installed, plugin, Kind::Staged, import)?;
         let is_earlier = |it: &Entry| {
             (it.kind, it.origin) == (Kind::Staged, entry.origin)
                 && it.tables.iter().any(|table| names.contains(&table.name))

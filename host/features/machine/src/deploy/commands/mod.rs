@@ -16,6 +16,13 @@ use super::{changes, changes_key, records, records_key};
 use crate::Fault;
 use crate::machine::Machine;
 
+/// Who deploys which application.
+#[derive(Clone, Copy)]
+struct Deployer<'a> {
+    application: &'a str,
+    principal: &'a str,
+}
+
 impl Machine {
     /// Counts a command that may change an item. Its outcome does not matter, so a dry run of another version counts the same.
     #[inline]
@@ -53,7 +60,10 @@ impl Machine {
             let message = "the cluster has changed since these steps were planned";
             return Ok(Err(Rejection::new(code, message)));
         }
-        let by = (&*deployment.application, principal);
+        let by = Deployer {
+            application: &deployment.application,
+            principal,
+        };
         let outcome = self.apply_steps(moment, by, &deployment.steps, events)?;
         self.settle_settings(moment)?;
         Ok(outcome)
@@ -74,7 +84,10 @@ impl Machine {
     fn apply_steps(
         &mut self,
         moment: &Moment<'_>,
-        by @ (application, principal): (&str, &str),
+        by @ Deployer {
+            application,
+            principal,
+        }: Deployer<'_>,
         steps: &[Step],
         events: &mut Vec<Event>,
     ) -> Result<Outcome, Fault> {
@@ -92,7 +105,7 @@ impl Machine {
                 record.items.clone_from(items);
                 layers.set_value(records_key(), &all, moment.revision);
             } else if let Step::Conceal(plugin, name) = step {
-                settings::conceal(layers, (plugin, name), moment.revision)?;
+                settings::conceal(layers, plugin, name, moment.revision)?;
             } else if let Step::Stage(plugin, staged) = step {
                 settings::staged::stage(layers, plugin, (**staged).clone(), moment.revision)?;
             } else if let Step::Site(publication) = step {
@@ -100,9 +113,9 @@ impl Machine {
                     return Ok(Err(rejection));
                 }
             } else if let Step::Remember(run, items) = step {
-                self.remember(moment, by, (*run, items), ChangeKind::Deploy)?;
+                self.remember(moment, by, *run, items, ChangeKind::Deploy)?;
             } else if let Step::GoBack { run, to, items } = step {
-                self.remember(moment, by, (*run, items), ChangeKind::Rollback(*to))?;
+                self.remember(moment, by, *run, items, ChangeKind::Rollback(*to))?;
             } else if let Step::TakenBack(run) = step {
                 self.end_rollback(moment, application, *run)?;
             } else if let Some(command) = Command::of_step(principal, step) {
@@ -117,7 +130,7 @@ impl Machine {
                 if let Step::Migration(MigrationChange::Revert { digest, .. }) = step
                     && rest.iter().any(|it| matches!(it, Step::TakenBack(_)))
                 {
-                    self.defer_steps(moment, by, (activated.plugin, *digest), rest)?;
+                    self.defer_steps(moment, by, activated.plugin, *digest, rest)?;
                 }
                 return Ok(Ok(reply));
             }

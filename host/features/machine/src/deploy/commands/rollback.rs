@@ -12,6 +12,7 @@ use hostd_protocol::deploy::{Item, Step};
 use hostd_protocol::rollback::ChangeKind;
 use hostd_protocol::site::Digest;
 
+use super::Deployer;
 use crate::deploy::history::{History, PastDeploy, Values, Waiting, next_number, plugin_of};
 use crate::deploy::records;
 use crate::machine::Machine;
@@ -30,8 +31,12 @@ impl Machine {
     pub(super) fn remember(
         &mut self,
         moment: &Moment<'_>,
-        (application, principal): (&str, &str),
-        (run, changed): (u64, &BTreeSet<Item>),
+        Deployer {
+            application,
+            principal,
+        }: Deployer<'_>,
+        run: u64,
+        changed: &BTreeSet<Item>,
         kind: ChangeKind,
     ) -> Result<(), Fault> {
         let is_numbered = self.cluster_version() >= VERSION_CHANGES;
@@ -206,8 +211,12 @@ impl Machine {
     pub(super) fn defer_steps(
         &mut self,
         moment: &Moment<'_>,
-        (application, principal): (&str, &str),
-        (plugin, component): (String, Digest),
+        Deployer {
+            application,
+            principal,
+        }: Deployer<'_>,
+        plugin: String,
+        component: Digest,
         steps: &[Step],
     ) -> Result<(), Fault> {
         let mut history = History::of(&self.kernel.state.layers, application)?;
@@ -304,7 +313,10 @@ impl Machine {
             && has_taken_over
             && deploy.fingerprint(&self.values(), &waiting.plugin)? == waiting.fingerprint
         {
-            let by = (application, &*waiting.principal);
+            let by = Deployer {
+                application,
+                principal: &waiting.principal,
+            };
             // After a rejection the deploy stays in the history, and the next rollback finishes this one.
             if let Err(rejection) = self.apply_steps(moment, by, &waiting.steps, events)?
                 && !self.kernel.observer.is_replay

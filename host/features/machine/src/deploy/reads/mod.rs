@@ -113,7 +113,7 @@ impl DeploysReader<'_> {
         versions: &[Arc<Plugin>],
     ) -> Result<Plan, Fault> {
         let none = Confirmation::default();
-        Ok(Planner::run(self.view, principal, (application, versions), &none)?.plan)
+        Ok(Planner::run(self.view, principal, application, versions, &none)?.plan)
     }
 
     /// The command that applies what is left of a confirmed plan; `None` if nothing is.
@@ -122,15 +122,16 @@ impl DeploysReader<'_> {
     pub fn confirmed_deploy(
         &self,
         principal: &str,
-        (application, versions): (&Application, &[Arc<Plugin>]),
+        application: &Application,
+        versions: &[Arc<Plugin>],
         confirmation: &Confirmation,
     ) -> Result<Result<Option<Deployment>, Rejection>, Fault> {
-        let planner = Planner::run(self.view, principal, (application, versions), confirmation)?;
+        let planner = Planner::run(self.view, principal, application, versions, confirmation)?;
         if planner.plan.is_empty() && planner.plan.problems.is_empty() {
             return Ok(Ok(None));
         }
         let digests: Vec<_> = versions.iter().map(|it| it.digest()).collect();
-        let checked = self.check_run((application, &digests), confirmation)?;
+        let checked = self.check_run(application, &digests, confirmation)?;
         if let Err(rejection) = checked.and_then(|()| planner.check_confirmed()) {
             return Ok(Err(rejection));
         }
@@ -148,7 +149,8 @@ impl DeploysReader<'_> {
     /// Refuses a run that another one has overtaken, whose migration has failed, or whose components are not stored.
     pub fn check_run(
         &self,
-        (application, digests): (&Application, &[[u8; 32]]),
+        application: &Application,
+        digests: &[[u8; 32]],
         confirmation: &Confirmation,
     ) -> Result<Result<(), Rejection>, Fault> {
         let name = &application.name;
@@ -185,7 +187,8 @@ impl<'a> Planner<'a> {
     fn run(
         view: &'a View,
         principal: &'a str,
-        (application, versions): (&'a Application, &[Arc<Plugin>]),
+        application: &'a Application,
+        versions: &[Arc<Plugin>],
         confirmation: &'a Confirmation,
     ) -> Result<Self, Fault> {
         let mut planner = Self::new(view, principal, application, confirmation)?;

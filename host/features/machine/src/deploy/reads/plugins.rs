@@ -100,9 +100,9 @@ impl<'a> Planner<'a> {
                 self.leading.append(&mut around.before);
             }
             self.plan_limits(declared, &mut around);
-            let site = self.plan_site(declared, (version.digest(), self.runs(version)), dropped)?;
+            let site = self.plan_site(declared, version.digest(), self.runs(version), dropped)?;
             around.before.extend(site);
-            let activation = self.plan_version(version, &around, (&schemas, &rules.new))?;
+            let activation = self.plan_version(version, &around, &schemas, &rules.new)?;
             self.steps.extend(around.before);
             match leading.take() {
                 Some(_) => self.leading.extend(activation),
@@ -169,7 +169,8 @@ impl<'a> Planner<'a> {
         &mut self,
         version: &Plugin,
         around: &Around,
-        (schemas, policy): (&BTreeMap<&str, &Schema>, &Policy),
+        schemas: &BTreeMap<&str, &Schema>,
+        policy: &Policy,
     ) -> Result<Option<Step>, Fault> {
         let name = &version.description().name;
         let running = self.running(name);
@@ -242,7 +243,7 @@ impl<'a> Planner<'a> {
                 secret,
                 ..next.clone()
             };
-            if self.plan_setting(plugin, (&next, value), stored.get(name))? {
+            if self.plan_setting(plugin, &next, value, stored.get(name))? {
                 around.settings.insert(name.clone());
                 let old = self.running(plugin).and_then(|it| it.settings.get(name));
                 let fits_both = old.is_some_and(|old| {
@@ -306,7 +307,8 @@ impl<'a> Planner<'a> {
     fn plan_setting(
         &mut self,
         plugin: &str,
-        (next, value): (&Setting, &SettingValue),
+        next: &Setting,
+        value: &SettingValue,
         stored: Option<&Stored>,
     ) -> Result<bool, Fault> {
         let bytes = match next.encode(value, self.view.cluster_version()) {

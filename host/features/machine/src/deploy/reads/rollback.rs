@@ -90,7 +90,7 @@ impl Rollback {
     /// What it would do.
     pub fn plan(&self, principal: &str, versions: &[Arc<Plugin>]) -> Result<RollbackPlan, Fault> {
         let (application, none) = (self.fitted(versions), Confirmation::default());
-        let planner = self.planner(principal, (&application, versions), &none)?;
+        let planner = self.planner(principal, &application, versions, &none)?;
         Ok(RollbackPlan {
             plan: planner.plan,
             application: self.application.name.clone(),
@@ -108,10 +108,10 @@ impl Rollback {
         confirmation: &Confirmation,
     ) -> Result<Result<Deployment, Rejection>, Fault> {
         let application = self.fitted(versions);
-        let planner = self.planner(principal, (&application, versions), confirmation)?;
+        let planner = self.planner(principal, &application, versions, confirmation)?;
         let digests: Vec<_> = versions.iter().map(|it| it.digest()).collect();
         let reader = DeploysReader { view: &self.view };
-        let checked = reader.check_run((&application, &digests), confirmation)?;
+        let checked = reader.check_run(&application, &digests, confirmation)?;
         if let Err(rejection) = checked.and_then(|()| planner.check_confirmed()) {
             return Ok(Err(rejection));
         }
@@ -248,7 +248,8 @@ impl Rollback {
     fn planner<'a>(
         &'a self,
         principal: &'a str,
-        (application, versions): (&'a Application, &[Arc<Plugin>]),
+        application: &'a Application,
+        versions: &[Arc<Plugin>],
         confirmation: &'a Confirmation,
     ) -> Result<Planner<'a>, Fault> {
         let mut planner = Planner::new(&self.view, principal, application, confirmation)?;

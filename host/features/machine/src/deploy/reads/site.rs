@@ -15,7 +15,8 @@ impl Planner<'_> {
     pub(super) fn plan_site(
         &mut self,
         declared: &DeclaredPlugin,
-        (component, runs): (Digest, bool),
+        component: Digest,
+        runs: bool,
         dropped: &BTreeSet<Item>,
     ) -> Result<Option<Step>, Fault> {
         let (plugin, item) = (&declared.name, Item::Site(declared.name.clone()));

@@ -51,17 +51,17 @@ impl Machine {
                 self.change_pauses(&mut writes, name.as_deref(), Pauses::resume)?
             }
             OutboxChange::Retry(selection) => self.change_requests(selection, |machine, id| {
-                match machine.refuse_old(moment, (&selection.endpoint, id))? {
+                match machine.refuse_old(moment, &selection.endpoint, id)? {
                     Some(refusal) => Ok(Err(refusal)),
-                    None => machine.retry_request(moment, (&selection.endpoint, id), events),
+                    None => machine.retry_request(moment, &selection.endpoint, id, events),
                 }
             })?,
             OutboxChange::Resend(selection) => self.change_requests(selection, |machine, id| {
-                machine.resend_request(moment, (&selection.endpoint, id), events)
+                machine.resend_request(moment, &selection.endpoint, id, events)
             })?,
             OutboxChange::Drop(selection) => self.change_requests(selection, |machine, id| {
                 machine
-                    .drop_request(moment, (&selection.endpoint, id))
+                    .drop_request(moment, &selection.endpoint, id)
                     .map(Ok)
             })?,
         };
@@ -182,7 +182,8 @@ impl Machine {
     fn refuse_old(
         &self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
     ) -> Result<Option<Rejection>, Fault> {
         let failed =
             Queue::new(&self.kernel.state.layers, &mut Writes::new(), endpoint).failed(id)?;
@@ -203,10 +204,11 @@ impl Machine {
     fn resend_request(
         &mut self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
         events: &mut Vec<Event>,
     ) -> Result<Result<Option<u64>, Rejection>, Fault> {
-        let retried = self.retry_request(moment, (endpoint, id), events)?;
+        let retried = self.retry_request(moment, endpoint, id, events)?;
         let anew = AttemptTimes {
             first: None,
             unlogged_since: Some(TimeNs::MAX),
@@ -221,7 +223,8 @@ impl Machine {
     fn retry_request(
         &mut self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
         events: &mut Vec<Event>,
     ) -> Result<Result<Option<u64>, Rejection>, Fault> {
         let mut no_writes = Writes::new();
@@ -247,7 +250,7 @@ impl Machine {
             seed: seed.first_chunk().expect("a hash has 32 bytes"),
             ..*moment
         };
-        let handled = self.handle(&own, (endpoint, id), &failed.request, &Ok(response), events)?;
+        let handled = self.handle(&own, endpoint, id, &failed.request, &Ok(response), events)?;
         self.change_queue(moment, endpoint, |queue| match handled {
             Handled::Done => {
                 queue.remove_failed(id);
@@ -267,7 +270,8 @@ impl Machine {
     fn drop_request(
         &mut self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
     ) -> Result<Option<u64>, Fault> {
         self.change_queue(moment, endpoint, |queue| {
             if let Some(request) = queue.pending(id)? {

@@ -96,7 +96,7 @@ impl Machine {
                 must_resend: true,
             },
             Some(skipped) => skipped,
-            None => self.handle(moment, (&endpoint, id), &request, &outcome, events)?,
+            None => self.handle(moment, &endpoint, id, &request, &outcome, events)?,
         };
         self.change_queue(moment, &endpoint, |queue| match handled {
             Handled::Done => {
@@ -146,7 +146,8 @@ impl Machine {
     pub(crate) fn handle(
         &mut self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
         request: &Request,
         outcome: &Result<HttpResponse, Undelivered>,
         events: &mut Vec<Event>,
@@ -156,7 +157,7 @@ impl Machine {
         let mut must_resend = true;
         let mut error = match outcome {
             _ if !request.handler.is_empty() => {
-                match self.call_handler(moment, (endpoint, id), request, outcome, events)? {
+                match self.call_handler(moment, endpoint, id, request, outcome, events)? {
                     Ok(_) => return Ok(Handled::Done),
                     Err(later) if self.passes(&later) => return Ok(Handled::Later(later)),
                     Err(rejection) => {
@@ -209,7 +210,8 @@ impl Machine {
     fn call_handler(
         &mut self,
         moment: &Moment<'_>,
-        (endpoint, id): (&str, RequestId),
+        endpoint: &str,
+        id: RequestId,
         request: &Request,
         outcome: &Result<HttpResponse, Undelivered>,
         events: &mut Vec<Event>,

@@ -180,7 +180,7 @@ impl<'a> Check<'a> {
                 && *verdict != Verdict::Allowed
             {
                 let changed = Some((values, &change.fields[..]));
-                *verdict = self.ask(rule, (&change.row, value), changed, allowed)?;
+                *verdict = self.ask(rule, &change.row, value, changed, allowed)?;
             }
         }
         Ok(())

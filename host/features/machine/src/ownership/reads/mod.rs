@@ -198,7 +198,7 @@ impl OwnershipReader<'_> {
             && !self
                 .view
                 .logins()
-                .has_ended((query.principal, query.claims), time)?
+                .has_ended(query.principal, query.claims, time)?
             && let Ok(typed) = target.typed_arguments(query.arguments, clock, version)
         {
             let call = CheckedCall {
@@ -210,7 +210,7 @@ impl OwnershipReader<'_> {
                 time,
                 logged: None,
             };
-            return self.breaches((checks, &Arc::default()), &call, query.arguments, None);
+            return self.breaches(checks, &Arc::default(), &call, query.arguments, None);
         }
         Ok(Vec::new())
     }
@@ -218,7 +218,8 @@ impl OwnershipReader<'_> {
     /// Checks a call that begins in this state. `real` is the outcome that it has had in the log.
     pub(super) fn breaches(
         &self,
-        (checks, pool): (&OwnershipChecks, &Arc<InstancePool>),
+        checks: &OwnershipChecks,
+        pool: &Arc<InstancePool>,
         call: &CheckedCall,
         sent: &[ByteBuf],
         real: Option<&Outcome>,

@@ -148,7 +148,7 @@ impl Scalar {
 
     /// Whether the output `real` has this value, given that it becomes `marked` if the value is replaced by `mark`. A number
     /// differs from its mark by `step`.
-    pub(super) fn flows(&self, (mark, step): (&Self, u8), real: &Output, marked: &Output) -> bool {
+    pub(super) fn flows(&self, mark: &Self, step: u8, real: &Output, marked: &Output) -> bool {
         let mut forms = self.forms.iter().zip(&mark.forms);
         let appears = |mark: &str| marked.count(mark) > real.count(mark);
         match self.kind {

@@ -67,8 +67,12 @@ impl Check<'_> {
     pub(super) fn run_call(&mut self, overlay: &mut Writes) -> Result<Ran, Fault> {
         let (call, installed) = (self.call, self.installed);
         let description = call.target.description();
-        let caller = (&*call.identity, call.claims.as_ref());
-        let mut task = self.task(&installed.plugin, call.database, caller);
+        let mut task = self.task(
+            &installed.plugin,
+            call.database,
+            &call.identity,
+            call.claims.as_ref(),
+        );
         task.layers.reads = overlay.is_empty().then(Box::default);
         task.reads_whole_rows = true;
         if let Some(logged) = &call.logged {
@@ -79,8 +83,14 @@ impl Check<'_> {
             task.databases.next_number = logged.unused_number;
             task.cluster_version = self.view.cluster_version();
         }
-        let code = (&*installed.plugin, &installed.instance_pool);
-        self.run(code, task, (&description.name, &call.arguments), overlay)
+        self.run(
+            &installed.plugin,
+            &installed.instance_pool,
+            task,
+            &description.name,
+            &call.arguments,
+            overlay,
+        )
     }
 
     /// Whether any of the callers may see a row, in the state before the call with `overlay` on top. With a `change`, which has the
@@ -88,7 +98,8 @@ impl Check<'_> {
     pub(super) fn ask(
         &mut self,
         rule: Rule<'_>,
-        (row, value): (&Row<'_>, &[u8]),
+        row: &Row<'_>,
+        value: &[u8],
         change: Option<Changed<'_>>,
         overlay: &mut Writes,
     ) -> Result<Verdict, Fault> {
@@ -129,7 +140,7 @@ impl Check<'_> {
         }
         let mut verdict = Verdict::Refused;
         for caller in 0..self.callers.len() {
-            match self.ask_as(caller, declared, (row, &words), overlay)? {
+            match self.ask_as(caller, declared, row, &words, overlay)? {
                 Verdict::Allowed => return Ok(Verdict::Allowed),
                 Verdict::Refused => {}
                 unknown @ Verdict::Unknown(_) => verdict = unknown,
@@ -142,7 +153,8 @@ impl Check<'_> {
         &mut self,
         caller: usize,
         declared: &Ownership,
-        (row, words): (&Row<'_>, &[ByteBuf]),
+        row: &Row<'_>,
+        words: &[ByteBuf],
         overlay: &mut Writes,
     ) -> Result<Verdict, Fault> {
         let unknown = |reason: &str| Ok(Verdict::Unknown(reason.to_owned()));
@@ -165,9 +177,16 @@ impl Check<'_> {
         }
         let (identity, claims) = &self.callers[caller];
         let database = u32::try_from(row.database).unwrap_or_default();
-        let mut task = self.task(judge, database, (identity, claims.as_ref()));
+        let mut task = self.task(judge, database, identity, claims.as_ref());
         task.layers.reads = is_other.then(Box::default);
-        let ran = self.run(self.judge, task, (&declared.command(), words), overlay)?;
+        let ran = self.run(
+            self.judge.0,
+            self.judge.1,
+            task,
+            &declared.command(),
+            words,
+            overlay,
+        )?;
         if is_other && self.has_missing_index(ran.reads) {
             return unknown("the check uses an index that the state of that time lacks");
         }
@@ -211,21 +230,24 @@ impl Check<'_> {
         &self,
         plugin: &Plugin,
         database: u32,
-        (identity, claims): (&str, Option<&Claims>),
+        identity: &str,
+        claims: Option<&Claims>,
     ) -> Box<Task> {
         let view = self.view;
         let time = CommandTime::new(self.call.time, self.call.time, view.dates);
         let layers = Box::new(view.layers.snapshot());
-        let mut task = view.read_task((self.installed, database), (time, 0), layers, None);
+        let mut task = view.read_task(self.installed, database, time, 0, layers, None);
         (task.caller, task.claims) = (plugin.caller(identity), plugin.claims(claims));
         task
     }
 
     fn run(
         &mut self,
-        (plugin, pool): (&Plugin, &Arc<InstancePool>),
+        plugin: &Plugin,
+        pool: &Arc<InstancePool>,
         mut task: Box<Task>,
-        (command, arguments): (&str, &[ByteBuf]),
+        command: &str,
+        arguments: &[ByteBuf],
         overlay: &mut Writes,
     ) -> Result<Ran, Fault> {
         let (view, checkpoint) = (self.view, self.view.pool_checkpoint());

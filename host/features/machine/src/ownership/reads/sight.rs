@@ -204,7 +204,7 @@ impl<'a> Check<'a> {
             .cloned()
             .flatten()
             .unwrap_or_default();
-        Ok(self.ask(hidden.rule, (&hidden.row, &value), None, state)? == Verdict::Allowed)
+        Ok(self.ask(hidden.rule, &hidden.row, &value, None, state)? == Verdict::Allowed)
     }
 
     /// Texts get both kinds of marks: a call can cut off a mark inside a text, and an equal row can take the place of one without.
@@ -230,8 +230,13 @@ impl<'a> Check<'a> {
             };
             let mut rows = BTreeMap::new();
             for database in installed.databases.iter() {
-                let place = (layout, &database.table_space(layout)[..]);
-                self.add_rows_read(place, (&ranges, &ran.writes), &mut rows)?;
+                self.add_rows_read(
+                    layout,
+                    &database.table_space(layout)[..],
+                    &ranges,
+                    &ran.writes,
+                    &mut rows,
+                )?;
             }
             if rows.len() > ROWS_MAX {
                 let reason = over_limit(&format!("reads more than {ROWS_MAX} of its rows"));
@@ -241,11 +246,11 @@ impl<'a> Check<'a> {
                 let Some(row) = self.row_at(&key) else {
                     continue;
                 };
-                let mut verdict = self.ask(rule, (&row, &value), None, &mut Writes::new())?;
+                let mut verdict = self.ask(rule, &row, &value, None, &mut Writes::new())?;
                 if verdict != Verdict::Allowed && !ran.writes.is_empty() {
                     let new = ran.writes.get(&key).cloned().flatten();
                     let new = new.as_deref().unwrap_or(&value);
-                    match self.ask(rule, (&row, new), None, &mut ran.writes)? {
+                    match self.ask(rule, &row, new, None, &mut ran.writes)? {
                         Verdict::Refused => {}
                         after => verdict = after,
                     }
@@ -266,8 +271,10 @@ impl<'a> Check<'a> {
     /// Adds the rows of a table that are in some ranges of keys, or are summed by a total there. It stops after [`ROWS_MAX`] + 1.
     fn add_rows_read(
         &self,
-        (layout, space): (&Layout, &[u8]),
-        (ranges, writes): (&[KeyRange], &Writes),
+        layout: &Layout,
+        space: &[u8],
+        ranges: &[KeyRange],
+        writes: &Writes,
         rows: &mut BTreeMap<Key, Value>,
     ) -> Result<(), Fault> {
         let layers = &self.view.layers;
@@ -320,7 +327,7 @@ impl<'a> Check<'a> {
         for (row, value) in written.collect::<Vec<_>>() {
             let is_open = self.has_check(row.table()) && self.declared(row.table(), See).is_none();
             let verdict = match self.rule(row.table(), See) {
-                Some(rule) => self.ask(rule, (&row, &value), None, writes)?,
+                Some(rule) => self.ask(rule, &row, &value, None, writes)?,
                 None if is_open => Verdict::Allowed,
                 None => Verdict::Refused,
             };
@@ -502,7 +509,7 @@ impl<'a> Check<'a> {
             let ran = self.run_call(&mut state)?;
             let marked = self.outputs(&ran, real);
             places.retain(|(place, real)| {
-                (marked.get(*place)).is_some_and(|it| scalar.flows((&mark, step), real, it))
+                (marked.get(*place)).is_some_and(|it| scalar.flows(&mark, step, real, it))
             });
             if marked == real.outputs {
                 return Ok(Effect::None);

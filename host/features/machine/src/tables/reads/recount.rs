@@ -24,11 +24,7 @@ impl TablesReader<'_> {
                 for table in layouts.all() {
                     for (order, index) in table.orders[1..].iter().zip(&table.table().indexes) {
                         if order.depth.is_some()
-                            && !self.adds_up(
-                                database.table_space(table),
-                                (table, order),
-                                on_rows,
-                            )?
+                            && !self.adds_up(database.table_space(table), table, order, on_rows)?
                         {
                             add(format!(
                                 "the totals of the index {} do not match the rows of {}; to rebuild them, upgrade to a version \
@@ -65,7 +61,8 @@ impl TablesReader<'_> {
     fn adds_up(
         &self,
         space: [u8; 5],
-        (table, order): (&Layout, &Order),
+        table: &Layout,
+        order: &Order,
         on_rows: OnRows<'_>,
     ) -> Result<bool, Fault> {
         let weight =

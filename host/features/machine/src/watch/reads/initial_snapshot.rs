@@ -54,7 +54,8 @@ impl WatchesReader<'_> {
     /// The next keys that begin with `prefix`, of one plugin and database or of all, up to about `bytes_max`.
     pub fn initial_snapshot(
         &self,
-        (plugin, database): (Option<&str>, Option<u32>),
+        plugin: Option<&str>,
+        database: Option<u32>,
         prefix: &[u8],
         cursor: &InitialSnapshotCursor,
         bytes_max: usize,

@@ -102,7 +102,8 @@ fn a_plugin_learns_who_calls_and_in_which_database() {
     let all = |database| {
         let view = cluster.rig.machine.views().latest();
         let page = view.watches().initial_snapshot(
-            (None, database),
+            None,
+            database,
             b"",
             &InitialSnapshotCursor::default(),
             1_000,

@@ -138,7 +138,7 @@ impl Run {
     fn next(&self, cluster: &Cluster) -> Result<Option<Deployment>, Rejection> {
         let view = cluster.rig.machine.views().latest();
         view.deploys()
-            .confirmed_deploy("ci", (&self.0.declared, &self.0.versions()), &self.1)
+            .confirmed_deploy("ci", &self.0.declared, &self.0.versions(), &self.1)
             .unwrap()
     }
 

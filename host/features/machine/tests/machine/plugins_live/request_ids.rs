@@ -102,7 +102,7 @@ pub(super) fn restored(rig: &Rig, identity: &str) -> Rig {
     let (position, chunks) = (reader.position(), reader.map(|chunk| Ok(chunk.unwrap())));
     let begin = position.restored_as(identity);
     let (disk, own) = (Disk::default(), Arc::new(Engine::clone(&engine())));
-    restore(own, disk.clone(), position, begin, chunks, (identity, b"")).unwrap();
+    restore(own, disk.clone(), position, begin, chunks, identity, b"").unwrap();
     Rig::on(disk)
 }
 

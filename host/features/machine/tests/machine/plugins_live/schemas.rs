@@ -137,7 +137,8 @@ fn watchers_get_keys_as_text_and_rows_as_json_without_secrets() {
     let view = cluster.rig.machine.views().latest();
     let present = |prefix: &[u8]| {
         let page = view.watches().initial_snapshot(
-            (None, None),
+            None,
+            None,
             prefix,
             &InitialSnapshotCursor::default(),
             1 << 20,

@@ -149,7 +149,7 @@ fn write(
 #[cold]
 fn over_limit(host: &HostState, key: &[u8], value: &[u8]) -> wasmtime::Result<Rejection> {
     let (task, _) = host.scope.readable()?;
-    let named = refusals::large_pair(&host.layouts, (key, value), &task.limits);
+    let named = refusals::large_pair(&host.layouts, key, value, &task.limits);
     Ok(
         match named.filter(|_| task.cluster_version >= VERSION_TABLES) {
             Some(named) => named,

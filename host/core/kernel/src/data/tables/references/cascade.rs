@@ -76,7 +76,7 @@ impl Tables<'_> {
             self.scratch.notes_writes = self.scratch.premature.begin_cascade(key);
             for (link, parent) in cascading(layouts, space_of, key) {
                 let before = done.rows();
-                let followed = self.follow_all((layouts, space_of), link, parent, &mut done);
+                let followed = self.follow_all(layouts, space_of, link, parent, &mut done);
                 if followed.is_err() || done.rows() > before {
                     done.origin = Some((link, parent.to_vec()));
                 }
@@ -92,16 +92,17 @@ impl Tables<'_> {
     /// As [`Self::follow`], and goes on from the rows that it deletes.
     fn follow_all(
         &mut self,
-        (layouts, space_of): (&Layouts, SpaceOf<'_>),
+        layouts: &Layouts,
+        space_of: SpaceOf<'_>,
         link: &Link,
         parent: &[u8],
         done: &mut Cascaded<'_>,
     ) -> Result<(), Stop> {
-        let mut pending = self.follow((layouts, space_of), link, parent, done)?;
+        let mut pending = self.follow(layouts, space_of, link, parent, done)?;
         while let Some(key) = pending.pop() {
             pay_for_links(&mut self.fuel, layouts, &key)?;
             for (link, parent) in cascading(layouts, space_of, &key) {
-                pending.extend(self.follow((layouts, space_of), link, parent, done)?);
+                pending.extend(self.follow(layouts, space_of, link, parent, done)?);
             }
         }
         Ok(())
@@ -110,7 +111,8 @@ impl Tables<'_> {
     /// Deletes or changes the children of one row. Returns the keys of those that it has deleted.
     fn follow(
         &mut self,
-        (layouts, space_of): (&Layouts, SpaceOf<'_>),
+        layouts: &Layouts,
+        space_of: SpaceOf<'_>,
         link: &Link,
         parent: &[u8],
         done: &mut Cascaded<'_>,

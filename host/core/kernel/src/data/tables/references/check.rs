@@ -132,7 +132,7 @@ impl Check<'_> {
             for (link, end, parts) in self.links_at(key) {
                 broken.extend(match (end, write) {
                     (End::Child, Some(value)) if !parts.starts_with(&[TOTALS_TAG]) => {
-                        self.without_parent(link, (parts, value), writes, fuel, &mut found)?
+                        self.without_parent(link, parts, value, writes, fuel, &mut found)?
                     }
                     (End::Parent, None) => self.with_child(link, parts, writes, fuel)?,
                     _ => None,
@@ -149,7 +149,8 @@ impl Check<'_> {
     fn without_parent(
         &self,
         link: &Link,
-        (parts, value): (&[u8], &[u8]),
+        parts: &[u8],
+        value: &[u8],
         writes: &Writes,
         fuel: &mut u64,
         found: &mut Option<Key>,

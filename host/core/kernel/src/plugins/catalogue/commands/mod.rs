@@ -215,7 +215,8 @@ impl<'a> Plugins<'a> {
         {
             let schemas = [&**running.plugin.schema(), &**plugin.schema()];
             History::set_aside(
-                (self.cx.layers, &self.cx.moment),
+                self.cx.layers,
+                &self.cx.moment,
                 record.id,
                 schemas,
                 options.reverts,
@@ -277,7 +278,7 @@ impl<'a> Plugins<'a> {
         }
         let stepping = chain
             .as_ref()
-            .map(|it| self.plan_steps(&record, (&plugin, it), accounting.as_ref()));
+            .map(|it| self.plan_steps(&record, &plugin, it, accounting.as_ref()));
         let steps = chain.zip(stepping.transpose()?.flatten());
         let checks = reads && self.adds_references(&record, &plugin)?;
         let fills = checks || reads && self.lacks_indexes(&record, &plugin)?;
@@ -375,8 +376,10 @@ impl<'a> Plugins<'a> {
             let running = self.catalogue.by_id(record.id).map(|it| &*it.plugin);
             let is_empty = record.usage(self.cx.usage()).keys == 0;
             History::record(
-                (self.cx.layers, &self.cx.moment),
-                (&record, running),
+                self.cx.layers,
+                &self.cx.moment,
+                &record,
+                running,
                 &plugin,
                 is_empty,
             )?;

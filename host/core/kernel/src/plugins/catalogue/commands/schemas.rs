@@ -60,7 +60,7 @@ impl Plugins<'_> {
         if self.cx.cluster_version < VERSION_STEPS || record.usage(self.cx.usage()).keys == 0 {
             return Ok(Review::default());
         }
-        History::review((self.cx.layers, self.catalogue), record, next, way)
+        History::review(self.cx.layers, self.catalogue, record, next, way)
     }
 
     /// What a rollback could lose on a way that no guard checks.
@@ -91,7 +91,8 @@ impl Plugins<'_> {
     pub(super) fn plan_steps(
         &self,
         record: &Record,
-        (next, chain): (&Plugin, &Chain),
+        next: &Plugin,
+        chain: &Chain,
         accounting: Option<&Accounting>,
     ) -> Result<Option<Stepping>, Fault> {
         let writers = writers::in_use(self.cx.layers, record, None)?;

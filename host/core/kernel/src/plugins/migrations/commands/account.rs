@@ -117,8 +117,8 @@ impl Migrator<'_> {
     ) -> Result<(), Halt> {
         for (old, new) in installed.databases.iter().zip(moving.row.spaces()) {
             let writes = match &moving.chain {
-                Some(chain) => self.sequences_after_steps((chain, moving), (old, new))?,
-                None => self.sequences(installed, moving, report, (old, new))?,
+                Some(chain) => self.sequences_after_steps(chain, moving, old, new)?,
+                None => self.sequences(installed, moving, report, old, new)?,
             };
             self.write_new(installed, moving, writes)?;
         }
@@ -131,7 +131,8 @@ impl Migrator<'_> {
         installed: &Installed,
         moving: &Moving,
         report: &MigrationReport,
-        (old, space): (&Database, u32),
+        old: &Database,
+        space: u32,
     ) -> Result<Writes, Halt> {
         let transition = moving.transition(installed);
         let mut candidates = Vec::new();

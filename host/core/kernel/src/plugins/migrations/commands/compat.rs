@@ -23,7 +23,7 @@ impl Converter<'_, '_> {
             self.installed.record.state_version,
             (key.clone().into(), value.clone().into()),
         );
-        let pairs = self.call(from, (database, key), pair)?;
+        let pairs = self.call(from, database, key, pair)?;
         let pairs = pairs.map_err(|rejection| format!("{rejection} ({})", self.place(key)))?;
         if pairs.iter().any(|(key, _)| !self.moving.row.replaces(key)) {
             return Err(format!(

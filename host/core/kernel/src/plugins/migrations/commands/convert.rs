@@ -242,7 +242,7 @@ impl<'a, 'm> Converter<'a, 'm> {
         let is_by_key = self.moving.row.phase == Phase::Keys;
         let new = match &self.moving.row.accounting {
             Some(accounting) if let Some(chain) = &self.moving.chain => {
-                self.convert_by_steps((chain, accounting), (database, old), pending, sign)?
+                self.convert_by_steps(chain, accounting, database, old, pending, sign)?
             }
             Some(accounting) if !self.transition.old.is_sequence(&old.0) => {
                 let mut rows = vec![old.clone()];
@@ -357,7 +357,8 @@ impl<'a, 'm> Converter<'a, 'm> {
     pub(super) fn call(
         &mut self,
         from: u32,
-        (database, key): (usize, &[u8]),
+        database: usize,
+        key: &[u8],
         pair: (Arc<[u8]>, Arc<[u8]>),
     ) -> Result<Result<Vec<Pair>, Rejection>, Halt> {
         let (installed, moving) = (self.installed, self.moving);
@@ -404,7 +405,7 @@ impl<'a, 'm> Converter<'a, 'm> {
         if large {
             let layouts = self.moving.plugin.layouts();
             let named = (pairs.iter())
-                .find_map(|(key, value)| refusals::large_pair(layouts, (key, value), limits))
+                .find_map(|(key, value)| refusals::large_pair(layouts, key, value, limits))
                 .filter(|_| self.moving.row.accounting.is_some());
             let problem = named.map_or("a key or value is over the limit".into(), |it| it.message);
             return Err(format!("{problem} ({})", self.place(key)).into());

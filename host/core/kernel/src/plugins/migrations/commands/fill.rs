@@ -8,6 +8,7 @@ use hostd_store::{Key, Writes, space_prefix};
 
 use super::{Migrator, is_last_step, rows_after};
 use crate::Fault;
+use crate::data::tables::indexes::Bounds;
 use crate::data::tables::indexes::{self, Entries, Indexes};
 use crate::plugins::catalogue::Installed;
 use crate::plugins::migrations::halt::Halt;
@@ -54,9 +55,13 @@ impl Migrator<'_> {
         let rows = rows
             .into_iter()
             .map(|(key, value)| (row_key(&key), Some(value)));
-        let bounds = (space, installed.limits.key_bytes_max);
+        let bounds = Bounds {
+            space,
+            key_bytes_max: installed.limits.key_bytes_max,
+        };
         let entries = new.entries_of_stored(
-            (self.cx.layers, moving.plugin.layouts()),
+            self.cx.layers,
+            moving.plugin.layouts(),
             bounds,
             &rows.collect(),
         )??;
@@ -125,9 +130,13 @@ impl Migrator<'_> {
             .spaces()
             .filter(|_| moving.row.phase != Phase::Indexes);
         for space in new.chain(installed.record.spaces()) {
-            let bounds = (space, installed.limits.key_bytes_max);
+            let bounds = Bounds {
+                space,
+                key_bytes_max: installed.limits.key_bytes_max,
+            };
             let entries = indexes.entries_and_duplicates(
-                (self.cx.layers, moving.plugin.layouts()),
+                self.cx.layers,
+                moving.plugin.layouts(),
                 bounds,
                 writes,
             )??;

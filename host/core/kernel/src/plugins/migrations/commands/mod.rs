@@ -428,7 +428,7 @@ impl<'a> Migrator<'a> {
         self.plugins()
             .switch_schema(&record, &moving.plugin, Some((installed, &moving)))?;
         if moving.row.stepping.is_some() {
-            self.note_patch(&mut record, (installed, &moving.plugin), &mut patch);
+            self.note_patch(&mut record, installed, &moving.plugin, &mut patch);
             self.cx.write(patch)?;
             let unused = moving
                 .row

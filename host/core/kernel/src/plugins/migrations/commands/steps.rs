@@ -68,7 +68,7 @@ impl Environment<Halt> for Lent<'_, '_, '_> {
         let pair = (number[..].into(), input.into());
         let pairs = self
             .converter
-            .call(FUNCTION_CALL, (self.database, &subject), pair)?;
+            .call(FUNCTION_CALL, self.database, &subject, pair)?;
         let rows = pairs.map(|all| all.into_iter().map(|it| it.1.to_vec()).collect());
         Ok(rows.map_err(|rejection| rejection.to_string()))
     }
@@ -89,8 +89,10 @@ impl Converter<'_, '_> {
     /// The pairs of the new key space that an old pair becomes. It counts `sign` times in the report.
     pub(super) fn convert_by_steps(
         &mut self,
-        (chain, accounting): (&Chain, &Accounting),
-        (database, old): (usize, &Pair),
+        chain: &Chain,
+        accounting: &Accounting,
+        database: usize,
+        old: &Pair,
         pending: &Writes,
         sign: i64,
     ) -> Result<Vec<Pair>, Halt> {
@@ -271,10 +273,10 @@ impl Migrator<'_> {
                 .seed_rows(chain)?
                 .into_iter()
                 .map(|it| (it.0.to_vec(), it.1));
-            let place = (&**installed, &installed.databases[0]);
             Ok(patch::complete(
                 converter.layers(),
-                place,
+                installed,
+                &installed.databases[0],
                 &plugin,
                 rows.collect(),
             )??)
@@ -287,7 +289,7 @@ impl Migrator<'_> {
             }
         };
         self.plugins().switch_schema(&record, &plugin, None)?;
-        self.note_patch(&mut record, (installed, &plugin), &mut writes);
+        self.note_patch(&mut record, installed, &plugin, &mut writes);
         self.plugins().run_version(record, plugin, principal)?;
         self.cx.write(writes).map(Ok)
     }
@@ -338,7 +340,8 @@ impl Migrator<'_> {
     pub(super) fn note_patch(
         &self,
         record: &mut Record,
-        (installed, next): (&Installed, &Plugin),
+        installed: &Installed,
+        next: &Plugin,
         writes: &mut Writes,
     ) {
         let rows = writes.keys().filter_map(|key| {
@@ -347,7 +350,7 @@ impl Migrator<'_> {
         });
         let (mut databases, index) = (record.databases(), self.cx.moment.revision.index);
         for (number, prefix) in rows.collect::<BTreeSet<_>>() {
-            writers::note_shape((record.id, next), &prefix, writes);
+            writers::note_shape(record.id, next, &prefix, writes);
             let space = databases[number].space_of(&prefix);
             if record.active.is_some() {
                 databases[number]
@@ -371,8 +374,10 @@ impl Migrator<'_> {
     /// The id sequences of the tables that a chain copies into a key space.
     pub(super) fn sequences_after_steps(
         &self,
-        (chain, moving): (&Chain, &Moving),
-        (old, space): (&crate::data::keyspace::databases::Database, u32),
+        chain: &Chain,
+        moving: &Moving,
+        old: &crate::data::keyspace::databases::Database,
+        space: u32,
     ) -> Result<Writes, Fault> {
         let (layers, mut writes) = (&self.cx.layers, Writes::new());
         for table in chain

@@ -133,7 +133,7 @@ impl<'a> FailedTimers<'a> {
                 return Ok(Err(Rejection::new(RejectionCode::NotFound, message)));
             };
             if !writes.contains_key(&key) {
-                act(layers, &mut writes, change.action, (number, id), &failure)?;
+                act(layers, &mut writes, change.action, number, id, &failure)?;
                 count += 1;
             }
         }
@@ -177,7 +177,7 @@ impl<'a> FailedTimers<'a> {
             id_bytes += id.len();
             let action = is_gone.then_some(TimerAction::Drop);
             if let Some(action) = action.or_else(|| sweep.action(&failure)) {
-                act(layers, &mut writes, action, (number, &id), &failure)?;
+                act(layers, &mut writes, action, number, &id, &failure)?;
             }
         }
         self.cx.write(writes)?;
@@ -191,7 +191,8 @@ fn act(
     layers: &Layers,
     writes: &mut Writes,
     action: TimerAction,
-    (number, id): (u32, &[u8]),
+    number: u32,
+    id: &[u8],
     failure: &Failure,
 ) -> Result<(), Fault> {
     timers::cancel(layers, writes, number, id)?;

@@ -75,7 +75,7 @@ impl<'a> Schedules<'a> {
             }
             let progress = scheduled.progress(self.cx.layers)?;
             let last = progress.map_or(now, |it| it.last);
-            self.plan(&scheduled, (last, scheduled.next(last.max(now))))?;
+            self.plan(&scheduled, last, scheduled.next(last.max(now)))?;
             if let Some((before, progress)) = before.zip(progress) {
                 self.keep_overdue(before, progress.next)?;
             }
@@ -165,14 +165,15 @@ impl<'a> Schedules<'a> {
             let (schema, number) = (installed.plugin.schema(), installed.databases[0].timers);
             for scheduled in Scheduled::all(self.cx.layers, schema, number)? {
                 if let Some(progress) = scheduled.progress(self.cx.layers)? {
-                    self.plan(&scheduled, due_times(&scheduled, progress))?;
+                    let (last, next) = due_times(&scheduled, progress);
+                    self.plan(&scheduled, last, next)?;
                 }
             }
         }
         Ok(())
     }
 
-    fn plan(&mut self, scheduled: &Scheduled<'_>, (last, next): (i64, i64)) -> Result<(), Fault> {
+    fn plan(&mut self, scheduled: &Scheduled<'_>, last: i64, next: i64) -> Result<(), Fault> {
         let writes = scheduled.plan(
             self.cx.layers,
             (self.cx.dates(), self.cx.moment.now),

@@ -94,7 +94,8 @@ fn one_row_takes_one_step_and_other_tables_keep_their_revisions_and_watches() {
     }
     app.put('a', &row(2));
     let page = app.view().watches().initial_snapshot(
-        (None, None),
+        None,
+        None,
         b"a/",
         &InitialSnapshotCursor::default(),
         1 << 20,

@@ -253,7 +253,7 @@ fn restored(cluster: &mut Cluster) -> (Rig, bool) {
         ..position
     };
     let (disk, own) = (Disk::default(), Arc::new(Engine::clone(&engine())));
-    let is_paused = restore(own, disk.clone(), position, begin, chunks, ("new", b"")).unwrap();
+    let is_paused = restore(own, disk.clone(), position, begin, chunks, "new", b"").unwrap();
     let rig = Rig::on(disk);
     let [old, new] = [&cluster.rig, &rig].map(|rig| {
         let (position, chunks) = snapshot(rig);
