@@ -1,10 +1,10 @@
-//! The kernel of hostd's state machine. It runs plugins on replicated state, so that every node gets the same results from the same
-//! log.
+//! The kernel of hostd's state machine. It runs plugins on replicated state, so that every node
+//! gets the same results from the same log.
 //!
 //! # A write, a retry, an upgrade
 //!
-//! The caller takes the steps of [`apply::Kernel`] for each committed entry. `tests/ticket.rs` does that with the kernel alone, and
-//! `hostd-machine` with all features.
+//! The caller takes the steps of [`apply::Kernel`] for each committed entry. `tests/ticket.rs` does
+//! that with the kernel alone, and `hostd-machine` with all features.
 //!
 //! | step | file in `apply` | what happens |
 //! |---|---|---|
@@ -23,13 +23,13 @@
 //! A checkpoint is an entry of its own (`checkpoint`). It calls `begin_checkpoint` and `freeze`.
 //! That hands out a job, which writes the state to redb, and `flushed` takes the job's result.
 //!
-//! A step fails in one of two ways. A `Rejection` is an outcome, and the same on every node. A [`Fault`] is this node's own, and the
-//! kernel must not be used afterwards.
+//! A step fails in one of two ways. A `Rejection` is an outcome, and the same on every node. A
+//! [`Fault`] is this node's own, and the kernel must not be used afterwards.
 //!
 //! # Modules
 //!
-//! Each uses only those above it. A module `imports` has functions that plugins call, and counts as a part of `sandbox`. A module
-//! `commands` changes rows, and counts as a part of `apply`.
+//! Each uses only those above it. A module `imports` has functions that plugins call, and counts as
+//! a part of `sandbox`. A module `commands` changes rows, and counts as a part of `apply`.
 //!
 //! | module | what it has |
 //! |---|---|
@@ -43,9 +43,9 @@
 //!
 //! # A new import
 //!
-//! Declare its interface in `wit/`, and write a function that links it, as `sandbox/imports/random.rs` does. List that in
-//! `sandbox/imports/mod.rs`, with the first cluster version that has it. A feature lists its imports in [`sandbox::Extensions`]
-//! instead.
+//! Declare its interface in `wit/`, and write a function that links it, as
+//! `sandbox/imports/random.rs` does. List that in `sandbox/imports/mod.rs`, with the first cluster
+//! version that has it. A feature lists its imports in [`sandbox::Extensions`] instead.
 //!
 //! This crate must not know: clocks, entropy, threads, sockets, consensus, who may call what, and the features above it. Only
 //! compiled code is kept in files of its own, and no result depends on whether they are there.

@@ -1,4 +1,5 @@
-//! The one observer of the kernel. Profiles, the plugins' logs, replays and dry runs all get from it what commands have done.
+//! The one observer of the kernel. Profiles, the plugins' logs, replays and dry runs all get from
+//! it what commands have done.
 //!
 //! It must not know: how a command is applied. It only reads, so no result can depend on it.
 
@@ -24,7 +25,8 @@ const NAME_CHARS_MAX: usize = 200;
 /// Sees what the kernel does. Each part is off until somebody sets it.
 #[derive(Default)]
 pub struct Observer {
-    /// Whether the kernel is a copy that replays applied entries. It writes nothing to the node's log then.
+    /// Whether the kernel is a copy that replays applied entries. It writes nothing to the node's
+    /// log then.
     pub is_replay: bool,
     /// Hears of each command and timer before it begins.
     pub listener: Option<WorkListener>,

@@ -1,4 +1,5 @@
-//! The kernel alone runs `ticket`: a write, a retry, an upgrade, a checkpoint, and an import of its caller's own.
+//! The kernel alone runs `ticket`: a write, a retry, an upgrade, a checkpoint, and an import of its
+//! caller's own.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What the features keep in memory beside the kernel's state. It is loaded from the rows whenever that is.
+//! What the features keep in memory beside the kernel's state. It is loaded from the rows whenever
+//! that is.
 //!
 //! It must not know: commands.
 

@@ -1,7 +1,8 @@
-//! hostd's state machine with all its features: it takes log entries, and computes outcomes and the new state.
+//! hostd's state machine with all its features: it takes log entries, and computes outcomes and the
+//! new state.
 //!
-//! [`hostd_kernel`] runs plugins, and commits what they write. Read that first. This crate adds access rules, queries and watches,
-//! operators' commands, and what web applications need.
+//! [`hostd_kernel`] runs plugins, and commits what they write. Read that first. This crate adds
+//! access rules, queries and watches, operators' commands, and what web applications need.
 //!
 //! Every replica gives the same [`Machine`] the same entries and reaches the same state, the same outcomes and the same
 //! fuel, independent of its clock, threads and restarts. `docs/internals/determinism.md` has the rules.
@@ -10,9 +11,10 @@
 //! and seed arrive inside the entry; the disk is a [`redb::StorageBackend`] given from outside;
 //! work that may run elsewhere ([`FlushJob`], [`Maintenance`], queries on a [`View`]) is handed out as values.
 //!
-//! A feature's folder has its rows, and up to three modules with fixed names: `commands` changes them for the [`Machine`], `reads`
-//! reads them in a [`View`], and `imports` has the functions that plugins call. The first two count as parts of `machine` and
-//! `view`. With that, each module uses only modules of the lines above it, or of its own line, never in a circle:
+//! A feature's folder has its rows, and up to three modules with fixed names: `commands` changes
+//! them for the [`Machine`], `reads` reads them in a [`View`], and `imports` has the functions that
+//! plugins call. The first two count as parts of `machine` and `view`. With that, each module uses
+//! only modules of the lines above it, or of its own line, never in a circle:
 //!
 //! | modules | what they are |
 //! |---|---|

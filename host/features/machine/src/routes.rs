@@ -12,8 +12,8 @@ use hostd_store::Layers;
 use crate::Fault;
 use crate::access::guards;
 
-/// Undoes a call whose answer must not be sent with its changes. Returns a reply that declines a delivery, which the sender still
-/// gets.
+/// Undoes a call whose answer must not be sent with its changes. Returns a reply that declines a
+/// delivery, which the sender still gets.
 pub(crate) fn settle(
     kernel: &mut Kernel,
     target: &Target,

@@ -49,8 +49,8 @@ impl Kernel {
         &self.durable
     }
 
-    /// Begins an entry that orders a checkpoint. `previous` is the leader's digest of the one before. Returns whether this node's
-    /// state differs from that.
+    /// Begins an entry that orders a checkpoint. `previous` is the leader's digest of the one
+    /// before. Returns whether this node's state differs from that.
     #[hostd_planted::site("keep-guest-memory")]
     pub fn begin_checkpoint(&mut self, time: TimeNs, previous: Option<&CheckpointDigest>) -> bool {
         self.state.advance(time);
@@ -168,10 +168,11 @@ impl Kernel {
         )))
     }
 
-    /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Its rows are written
-    /// beside the current ones, and take their place in one transaction once they are known to be a
-    /// state that this node can load: afterwards, and after any crash or error, the state is either
-    /// the old or the new one. `load_more` reads what the caller needs of it, and can still refuse it.
+    /// Replaces the whole state by the snapshot of the checkpoint at `expected`. Its rows are
+    /// written beside the current ones, and take their place in one transaction once they are known
+    /// to be a state that this node can load: afterwards, and after any crash or error, the state
+    /// is either the old or the new one. `load_more` reads what the caller needs of it, and can
+    /// still refuse it.
     ///
     /// # Errors
     /// [`InstallError::Damaged`] when the chunks are not exactly this one whole snapshot. A flush

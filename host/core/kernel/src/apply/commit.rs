@@ -21,7 +21,8 @@ use crate::state::context::Parts;
 use crate::state::system::Dropping;
 use crate::time::Moment;
 
-/// Gets the changes of a commit when nothing can reject them any more, and while the state still has the rows before them.
+/// Gets the changes of a commit when nothing can reject them any more, and while the state still
+/// has the rows before them.
 type BeforeMerge<'f> = &'f mut dyn FnMut(&mut Kernel, &Changes<'_>) -> Result<(), Fault>;
 
 /// What a commit is about to merge.
@@ -83,8 +84,8 @@ impl<'a> Part<'a> {
 }
 
 impl Kernel {
-    /// Commits the write set of a run, and adds its events to `events`. If the writes exceed a limit, nothing takes effect and the
-    /// outcome is a rejection.
+    /// Commits the write set of a run, and adds its events to `events`. If the writes exceed a
+    /// limit, nothing takes effect and the outcome is a rejection.
     #[hostd_planted::site("keep-trapped-writes")]
     pub fn commit(
         &mut self,

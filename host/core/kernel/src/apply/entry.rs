@@ -1,4 +1,5 @@
-//! Begins and ends entries and their commands, and applies the commands that concern the cluster itself.
+//! Begins and ends entries and their commands, and applies the commands that concern the cluster
+//! itself.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,7 +35,8 @@ impl Kernel {
         Ok(())
     }
 
-    /// Begins a command of the batch in the entry at `index`, and gives it its revision, time and seed.
+    /// Begins a command of the batch in the entry at `index`, and gives it its revision, time and
+    /// seed.
     #[inline]
     pub fn begin_command<'a>(&mut self, index: u64, batch: &'a Batch, position: u32) -> Moment<'a> {
         if position == 0 {
@@ -51,7 +53,8 @@ impl Kernel {
         moment
     }
 
-    /// Ends a command. Its reply stays in memory until the batch ends, and so counts against the later ones.
+    /// Ends a command. Its reply stays in memory until the batch ends, and so counts against the
+    /// later ones.
     #[inline]
     pub fn end_command(&mut self, outcome: &Outcome) {
         self.allowance.reply_bytes += outcome.as_ref().map_or(0, Reply::size_bytes);
@@ -106,7 +109,8 @@ impl Kernel {
         Ok(Ok(Reply::Ok))
     }
 
-    /// The cluster versions that `engine` adds to the one in force. None if two leaders have asked for it.
+    /// The cluster versions that `engine` adds to the one in force. None if two leaders have asked
+    /// for it.
     pub fn gained_versions(&self, engine: &EngineIdentity) -> Result<Range<u32>, Fault> {
         let runs = self.state.system.engine();
         if runs.is_none_or(|runs| engine.rules <= runs.rules) {

@@ -1,4 +1,5 @@
-//! The steps by which a log entry changes the state. The crate's first page says in which order they are taken.
+//! The steps by which a log entry changes the state. The crate's first page says in which order
+//! they are taken.
 //!
 //! It must not know: consensus, clients, what reads the state.
 
@@ -63,7 +64,8 @@ pub struct Kernel {
 }
 
 impl Kernel {
-    /// Begins at the newest checkpoint before the entry at `index`, or at the oldest that the store retains.
+    /// Begins at the newest checkpoint before the entry at `index`, or at the oldest that the store
+    /// retains.
     pub fn open(engine: Arc<Engine>, store: Store, index: u64) -> Result<Self, Fault> {
         let (rows, checkpoint) = store.retained.before(index);
         let state = State::load(&engine, rows, &checkpoint)?;

@@ -1,4 +1,5 @@
-//! Lets a request take effect once, however often its client sends it. `sessions` has what is remembered.
+//! Lets a request take effect once, however often its client sends it. `sessions` has what is
+//! remembered.
 
 use hostd_protocol::cluster_version::{VERSION_REQUEST_SCOPE, VERSION_SKIPPED_SESSIONS};
 use hostd_protocol::{Once, Outcome, Rejection, RejectionCode, Reply};
@@ -38,8 +39,8 @@ impl Kernel {
         Reply::Integer(number as i64)
     }
 
-    /// The outcome of a request that must not run: that of its first attempt, or why its id is of no use. For `None`, run it and
-    /// call [`Self::remember`].
+    /// The outcome of a request that must not run: that of its first attempt, or why its id is of
+    /// no use. For `None`, run it and call [`Self::remember`].
     #[inline]
     pub fn recall(&mut self, request: &Request<'_>) -> Option<Outcome> {
         let Request {
@@ -56,8 +57,9 @@ impl Kernel {
         }
     }
 
-    /// Keeps the outcome of a call for its retries, unless a retry is to run again. Retries get `withheld` instead, if there is
-    /// one. Returns the outcome for this attempt. Call it once, after [`Self::recall`] has returned `None`.
+    /// Keeps the outcome of a call for its retries, unless a retry is to run again. Retries get
+    /// `withheld` instead, if there is one. Returns the outcome for this attempt. Call it once,
+    /// after [`Self::recall`] has returned `None`.
     #[inline]
     #[hostd_planted::site("forget-attempt")]
     pub fn remember(

@@ -36,7 +36,8 @@ pub struct Run<'a> {
     pub access: Access,
     /// The database in which it begins.
     pub database: u32,
-    /// 0 for a call, and the timer's number for a timer. Each step of a command draws other random numbers.
+    /// 0 for a call, and the timer's number for a timer. Each step of a command draws other random
+    /// numbers.
     pub step: u32,
     /// Who calls. Empty unless it is a call.
     pub principal: &'a str,
@@ -100,7 +101,8 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The result of a run, before any of it is part of the state. Until the commit, the caller can add writes, or reject it.
+/// The result of a run, before any of it is part of the state. Until the commit, the caller can add
+/// writes, or reject it.
 #[must_use = "a run has no effect unless it is committed"]
 pub struct Ran {
     /// The reply or the rejection.
@@ -139,7 +141,8 @@ impl Ran {
         }
     }
 
-    /// Counts the run in the plugin's profile and keeps its output, once nothing but a limit can reject it.
+    /// Counts the run in the plugin's profile and keeps its output, once nothing but a limit can
+    /// reject it.
     #[inline]
     pub(crate) fn report(&mut self, cx: &Context<'_>, catalogue: &Catalogue, run: &Run<'_>) {
         if self.has_started {
@@ -200,8 +203,8 @@ impl Allowance {
 }
 
 impl Kernel {
-    /// Runs a plugin. `export` chooses the function, such as [`Instance::call`] for a command. The result must be
-    /// [committed](Self::commit), also if it is a rejection.
+    /// Runs a plugin. `export` chooses the function, such as [`Instance::call`] for a command.
+    /// The result must be [committed](Self::commit), also if it is a rejection.
     #[hostd_planted::site("panic")]
     pub fn run(
         &mut self,

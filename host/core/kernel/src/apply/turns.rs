@@ -30,7 +30,8 @@ pub enum Work {
 #[derive(Default)]
 pub struct Turns {
     used: BTreeMap<Work, Turn>,
-    /// Makes turns end where those of another run have, whatever fuel they use. Only a dry run sets it.
+    /// Makes turns end where those of another run have, whatever fuel they use. Only a dry run sets
+    /// it.
     pub ends: Option<TurnEnds>,
 }
 
@@ -58,9 +59,9 @@ impl Turns {
 }
 
 impl Kernel {
-    /// Does a bounded piece of the background work. A step of a migration can activate a version, so
-    /// `follow_versions` takes [`State::version_changes`] after each. The rows that it writes count
-    /// towards the limits of the further work.
+    /// Does a bounded piece of the background work. A step of a migration can activate a version,
+    /// so `follow_versions` takes [`State::version_changes`] after each. The rows that it writes
+    /// count towards the limits of the further work.
     pub fn work(
         &mut self,
         moment: &Moment<'_>,

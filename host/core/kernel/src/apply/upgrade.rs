@@ -1,9 +1,11 @@
 //! Installs, upgrades, rolls back and removes plugins. Each of these is a command of the log, so all nodes switch between the
 //! same two calls.
 //!
-//! An upgrade uploads the component in pieces, and then activates it by its digest. `Plugins::activate` decides whether the new
-//! version can read the state. If it can, `Plugins::run_version` puts it into the catalogue. If it needs a migration, the old
-//! version keeps serving while `Migrator` converts some rows at each [`Kernel::work`], and the last step calls `run_version`.
+//! An upgrade uploads the component in pieces, and then activates it by its digest.
+//! `Plugins::activate` decides whether the new version can read the state. If it can,
+//! `Plugins::run_version` puts it into the catalogue. If it needs a migration, the old version
+//! keeps serving while `Migrator` converts some rows at each [`Kernel::work`], and the last step
+//! calls `run_version`.
 
 use std::sync::Arc;
 
@@ -182,7 +184,8 @@ impl Kernel {
         Ok(outcome)
     }
 
-    /// Lets a compiled version take over: at once, or when the migration that begins here has ended.
+    /// Lets a compiled version take over: at once, or when the migration that begins here has
+    /// ended.
     pub fn activate_plugin(
         &mut self,
         moment: &Moment<'_>,

@@ -1,4 +1,5 @@
-//! What the features above the kernel add to the sandbox. This is the only way by which the kernel reaches their code.
+//! What the features above the kernel add to the sandbox. This is the only way by which the kernel
+//! reaches their code.
 
 use hostd_protocol::Rejection;
 use hostd_schema::Schema;
@@ -10,10 +11,12 @@ use super::host::{HostState, Interface};
 use super::types::HandlerResults;
 use crate::Fault;
 
-/// Can reject a command that has succeeded, before its caller sees that. The caller may be another plugin.
+/// Can reject a command that has succeeded, before its caller sees that. The caller may be another
+/// plugin.
 pub type RunCheck = fn(&mut HostState, &Schema) -> Result<Result<(), Rejection>, Fault>;
 
-/// Imports and exports of `wit/` that the kernel does not implement. All nodes of a cluster must have the same.
+/// Imports and exports of `wit/` that the kernel does not implement. All nodes of a cluster must
+/// have the same.
 pub struct Extensions {
     /// The further interfaces that plugins may import.
     pub imports: &'static [Import],
@@ -35,19 +38,21 @@ pub struct Import {
 }
 
 impl Import {
-    /// The interface `name`, which the cluster versions from `since` on have. `link` defines its functions. They must be
-    /// deterministic, and [charge](super::host::charge) fuel before they work.
+    /// The interface `name`, which the cluster versions from `since` on have. `link` defines its
+    /// functions. They must be deterministic, and [charge](super::host::charge) fuel before they
+    /// work.
     pub const fn new(name: &'static str, since: u32, link: Link) -> Self {
         Self { name, since, link }
     }
 }
 
-/// An import that keeps rows for a plugin. A plugin that imports it gets a *host space*: a key space that counts towards its
-/// quota, but that it cannot name. The import also learns who calls.
+/// An import that keeps rows for a plugin. A plugin that imports it gets a *host space*: a key
+/// space that counts towards its quota, but that it cannot name. The import also learns who calls.
 pub struct Keeper {
     /// The name of the import.
     pub import: &'static str,
-    /// Completes the schema of a plugin with so many databases. The error says why the plugin cannot have the import.
+    /// Completes the schema of a plugin with so many databases. The error says why the plugin
+    /// cannot have the import.
     pub declare: fn(&mut Schema, u32) -> Result<Option<RunCheck>, String>,
 }
 
@@ -59,8 +64,8 @@ pub struct Handler {
     pub(crate) is_awaited: IsAwaited,
 }
 
-/// Whether the handler of the plugin with this name is still to get data that an installed version has stored. An upgrade must
-/// then keep their types.
+/// Whether the handler of the plugin with this name is still to get data that an installed version
+/// has stored. An upgrade must then keep their types.
 type IsAwaited = fn(&Layers, &str) -> Result<bool, Fault>;
 
 impl Handler {

@@ -160,7 +160,8 @@ pub struct Task {
     pub access: Access,
     /// Whether it migrates the state from an older schema version. Timers cannot be changed then.
     pub migrating: bool,
-    /// Whether no index may stand in for a row, because the caller wants to see each row whose values the plugin gets.
+    /// Whether no index may stand in for a row, because the caller wants to see each row whose
+    /// values the plugin gets.
     pub reads_whole_rows: bool,
     /// Its place in the log. For a query it is index 0, which no command has.
     pub revision: Revision,
@@ -186,7 +187,8 @@ pub struct Task {
     pub published: Published,
     /// `None` if the command's plugin declares no calls, and while a callee has it.
     pub nesting: Option<Box<dyn Nest>>,
-    /// What the imports of [`Extensions`](super::Extensions) need for this command. Its callees get it too.
+    /// What the imports of [`Extensions`](super::Extensions) need for this command. Its callees get
+    /// it too.
     pub attachment: Option<Attachment>,
 }
 

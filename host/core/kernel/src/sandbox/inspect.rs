@@ -24,7 +24,8 @@ pub struct Diagnosis {
 }
 
 impl Engine {
-    /// Finds everything that is wrong with a component that [`Self::try_compile`] has refused for the problem `first`.
+    /// Finds everything that is wrong with a component that [`Self::try_compile`] has refused for
+    /// the problem `first`.
     pub fn diagnose(&self, component: &[u8], first: PluginError) -> Result<Diagnosis, Fault> {
         // A second attempt would take as long, and end alike.
         let mut found = match first {

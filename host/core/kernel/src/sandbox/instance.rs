@@ -353,8 +353,8 @@ impl Instance {
         })
     }
 
-    /// Runs an optional export that has no reply. `bytes` is the size of its parameters. The outcome is `missing` if the plugin
-    /// lacks it.
+    /// Runs an optional export that has no reply. `bytes` is the size of its parameters. The
+    /// outcome is `missing` if the plugin lacks it.
     pub fn handle<P: ComponentNamedList + Lower>(
         &mut self,
         task: Box<Task>,

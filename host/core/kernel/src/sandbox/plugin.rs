@@ -115,7 +115,8 @@ impl Plugin {
         self.invariants.as_deref().unwrap_or_default()
     }
 
-    /// What a feature reads of the schema's JSON, beyond the kernel. It is read once, so all callers must ask for the same type.
+    /// What a feature reads of the schema's JSON, beyond the kernel. It is read once, so all
+    /// callers must ask for the same type.
     pub fn derived<T: Any + Send + Sync>(&self, read: impl FnOnce(&str) -> T) -> &T {
         let derived = self.derived.get_or_init(|| Box::new(read(&self.exported)));
         derived.downcast_ref().expect("only one type is derived")

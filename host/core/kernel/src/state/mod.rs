@@ -72,7 +72,8 @@ pub struct State {
     pub(crate) noted_shapes: NotedShapes,
     /// Memory that one commit leaves for the next.
     spare: Option<Box<Counted>>,
-    /// What has happened to the versions of plugins, by their names. The caller of the kernel takes these before the entry ends.
+    /// What has happened to the versions of plugins, by their names. The caller of the kernel takes
+    /// these before the entry ends.
     pub version_changes: Vec<(String, VersionChange)>,
 }
 

@@ -11,7 +11,8 @@ use super::rows;
 use crate::machine::Machine;
 
 impl Machine {
-    /// Turns the rights that clients have without rules into rules, for the cluster version that needs those.
+    /// Turns the rights that clients have without rules into rules, for the cluster version that
+    /// needs those.
     pub(crate) fn keep_rights(&mut self, moment: &Moment<'_>) {
         let mut policy = Policy::clone(&self.features.policy);
         policy::keep_rights(&mut policy, self.date(moment));

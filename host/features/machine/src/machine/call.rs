@@ -1,7 +1,7 @@
 //! Executes one call of a plugin's command, in four steps: `prepare` → `run` → `settle` → `commit`.
 //!
-//! The kernel runs and commits. The features have their say in the other two steps. Timers and responses need neither, and enter at
-//! `run_handler`.
+//! The kernel runs and commits. The features have their say in the other two steps. Timers and
+//! responses need neither, and enter at `run_handler`.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -146,8 +146,8 @@ impl Machine {
         Ok(committed)
     }
 
-    /// Checks a call against the schema and the access rules. The order of the checks decides which rejection a call gets, so
-    /// the cluster version fixes it.
+    /// Checks a call against the schema and the access rules. The order of the checks decides which
+    /// rejection a call gets, so the cluster version fixes it.
     #[hostd_planted::site("panic", "write-outlasts-logout")]
     fn prepare<'a>(
         &mut self,
@@ -254,7 +254,8 @@ impl Machine {
         }
     }
 
-    /// Lets the features reject a run, or add to its writes. Returns a reply that the caller gets although the run is undone.
+    /// Lets the features reject a run, or add to its writes. Returns a reply that the caller gets
+    /// although the run is undone.
     fn settle(&mut self, call: &Prepared<'_>, ran: &mut Ran) -> Result<Option<Reply>, Fault> {
         let Prepared {
             target, words, run, ..
@@ -272,7 +273,8 @@ impl Machine {
         Ok(declined)
     }
 
-    /// Runs and commits code that no client has called: a timer, a schedule, or the handler of a response.
+    /// Runs and commits code that no client has called: a timer, a schedule, or the handler of a
+    /// response.
     pub(crate) fn run_handler(
         &mut self,
         moment: &Moment<'_>,

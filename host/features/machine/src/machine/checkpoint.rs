@@ -101,7 +101,8 @@ impl Machine {
         Ok(())
     }
 
-    /// Makes this the state of a new cluster, whose log continues after `position`. All sessions and logins end.
+    /// Makes this the state of a new cluster, whose log continues after `position`. All sessions
+    /// and logins end.
     ///
     /// Call it right after a durable checkpoint, and apply nothing afterwards: the new state is on disk, and has to be
     /// opened again.

@@ -44,7 +44,8 @@ struct Followers<'a> {
 }
 
 impl Machine {
-    /// Commits a run. If its writes exceed a limit, nothing takes effect and the outcome is a rejection.
+    /// Commits a run. If its writes exceed a limit, nothing takes effect and the outcome is a
+    /// rejection.
     pub(crate) fn commit(
         &mut self,
         moment: &Moment<'_>,

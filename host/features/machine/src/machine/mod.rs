@@ -1,5 +1,5 @@
-//! The state machine: one log entry in, its outcomes out. It takes the kernel's steps in order, and lets the features have their
-//! say in between.
+//! The state machine: one log entry in, its outcomes out. It takes the kernel's steps in order, and
+//! lets the features have their say in between.
 //!
 //! | file | what happens there |
 //! |---|---|

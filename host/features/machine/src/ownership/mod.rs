@@ -45,7 +45,8 @@ pub struct RowAccess<'a> {
     pub is_change: bool,
 }
 
-/// The ownership checks of a plugin. No cluster version refuses wrong ones. The tools that build or check a plugin do.
+/// The ownership checks of a plugin. No cluster version refuses wrong ones. The tools that build or
+/// check a plugin do.
 pub(crate) fn declared_checks(plugin: &Plugin) -> &Result<Vec<Ownership>, PluginError> {
     plugin.derived(|exported| {
         Ownership::all_in(exported, plugin.schema()).map_err(PluginError::Schema)

@@ -115,7 +115,8 @@ pub(crate) fn follow_replacements(
     Ok(())
 }
 
-/// Undoes a run that has acted on a wrong password, and replaces the imported hashes that right ones have matched.
+/// Undoes a run that has acted on a wrong password, and replaces the imported hashes that right
+/// ones have matched.
 pub(crate) fn settle(
     kernel: &mut Kernel,
     run: &Run<'_>,

@@ -88,8 +88,8 @@ impl Machine {
         Ok(Ok(first.reply))
     }
 
-    /// Passes on the rejection of a call that does not reach its plugin. That of a delivery is kept in the plugin's logs, because
-    /// no person reads it.
+    /// Passes on the rejection of a call that does not reach its plugin. That of a delivery is kept
+    /// in the plugin's logs, because no person reads it.
     #[cold]
     pub(crate) fn refuse_delivery(
         &mut self,

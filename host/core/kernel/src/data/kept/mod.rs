@@ -1,5 +1,6 @@
-//! Rows that are kept beside a plugin's tables for a limited time, so that an admin's change can be prepared or undone. They are in
-//! key spaces that no plugin can name, and must follow when a plugin clears a database or is migrated.
+//! Rows that are kept beside a plugin's tables for a limited time, so that an admin's change can be
+//! prepared or undone. They are in key spaces that no plugin can name, and must follow when a
+//! plugin clears a database or is migrated.
 //!
 //! Except for `commands`, it must not know: which plugins there are, and who asks.
 

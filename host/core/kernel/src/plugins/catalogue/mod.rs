@@ -53,7 +53,8 @@ pub struct Record {
     /// Empty if it has only ever had the database with which it began. It follows the other fields in the row.
     #[serde(skip)]
     databases: Vec<Database>,
-    /// See [`Keeper`](crate::sandbox::Keeper). `None` unless the version that runs has one. It follows the databases in the row.
+    /// See [`Keeper`](crate::sandbox::Keeper). `None` unless the version that runs has one. It
+    /// follows the databases in the row.
     #[serde(skip)]
     pub host_space: Option<u32>,
 }

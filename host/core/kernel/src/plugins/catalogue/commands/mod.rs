@@ -419,7 +419,8 @@ impl<'a> Plugins<'a> {
         self.engine.check_plugins(running)
     }
 
-    /// Gives a plugin a host space, or deletes it. A version without its import could not remove its rows.
+    /// Gives a plugin a host space, or deletes it. A version without its import could not remove
+    /// its rows.
     fn keep_host_space(&mut self, record: &mut Record, is_needed: bool) {
         if !is_needed {
             self.cx.drop_spaces(record.host_space.take());
