@@ -176,7 +176,7 @@ mod tests {
         let story = ["retries", "::"].concat();
         assert!(chosen(&story).contains(&"cluster-tests --test=stories".into()));
         let unit = ["sandbox::code_cache", "::tests::"].concat();
-        assert_eq!(chosen(&unit), ["hostd-machine --lib"]);
+        assert_eq!(chosen(&unit), ["hostd-kernel --lib"]);
         assert_eq!(
             chosen("named::tests::only_targets_that_may"),
             ["xtask --bin=xtask"]

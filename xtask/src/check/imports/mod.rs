@@ -254,10 +254,7 @@ mod tests {
             std::fs::create_dir_all(file.parent().unwrap()).unwrap();
             std::fs::write(file, text).unwrap();
         }
-        let graph = Graph::of(
-            "host/features/machine",
-            &source::read(directory.path()).unwrap(),
-        );
+        let graph = Graph::of("host/core/kernel", &source::read(directory.path()).unwrap());
         (graph, directory)
     }
 
@@ -291,21 +288,21 @@ mod tests {
     }
 
     #[test]
-    fn commands_of_a_feature_may_use_the_machine_and_its_rows_may_not() {
+    fn commands_of_a_feature_may_use_the_kernel_and_its_rows_may_not() {
         let circles = |timers| {
             let (graph, _) = graph_of(&[
-                ("lib.rs", "mod machine; mod timers;"),
-                ("machine.rs", "use crate::timers::Timer;"),
+                ("lib.rs", "mod apply; mod timers;"),
+                ("apply.rs", "use crate::timers::Timer;"),
                 ("timers/mod.rs", timers),
                 (
                     "timers/commands.rs",
-                    "use crate::machine::Machine; use super::Timer;",
+                    "use crate::apply::Kernel; use super::Timer;",
                 ),
             ]);
             graph.circles().len()
         };
         assert_eq!(circles("mod commands;"), 0);
-        assert_eq!(circles("mod commands; use crate::machine::Machine;"), 1);
+        assert_eq!(circles("mod commands; use crate::apply::Kernel;"), 1);
     }
 
     #[test]
@@ -314,11 +311,11 @@ mod tests {
             ("", "use crate::sandbox::host::Host; use super::Row;", 0),
             ("use crate::sandbox::host::Host;", "use super::Row;", 1),
             ("", "use crate::sandbox::engine::Engine;", 1),
-            ("", "use crate::machine::Machine;", 1),
+            ("", "use crate::apply::Kernel;", 1),
         ] {
             let (graph, _) = graph_of(&[
-                ("lib.rs", "mod data; mod machine; mod sandbox;"),
-                ("machine.rs", "use crate::sandbox::engine::Engine;"),
+                ("lib.rs", "mod data; mod apply; mod sandbox;"),
+                ("apply.rs", "use crate::sandbox::engine::Engine;"),
                 ("sandbox/mod.rs", "mod engine; mod host; mod imports;"),
                 ("sandbox/engine.rs", "use super::imports::add_all;"),
                 ("sandbox/host.rs", ""),
