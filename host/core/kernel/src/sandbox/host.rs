@@ -351,7 +351,7 @@ impl Scope {
         self.is_strict() || self.task.as_deref().is_some_and(has_version)
     }
 
-    /// As [`Self::mistake`], for one that endangers a secret or an account.
+    /// As `mistake`, for one that endangers a secret or an account.
     #[cold]
     pub fn danger(&mut self, message: &str) -> Result<(), Rejection> {
         if self.is_guarded() {

@@ -20,7 +20,7 @@ use crate::Fault;
 /// The row of a setting that an operator has set.
 #[derive(Serialize, Deserialize)]
 pub struct Stored {
-    /// In the value encoding. It comes first, so that [`value`] need not decode the rest.
+    /// In the value encoding. It comes first, so that `value` need not decode the rest.
     pub value: ByteBuf,
     /// See [`SettingType::to_stored`].
     ty: ByteBuf,

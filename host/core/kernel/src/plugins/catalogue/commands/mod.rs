@@ -43,7 +43,7 @@ pub(crate) enum Activation {
 }
 
 impl Catalogue {
-    /// Gives a plugin other databases, or other key spaces for some tables. Only [`Plugins`] changes the rest of a record.
+    /// Gives a plugin other databases, or other key spaces for some tables. Only `Plugins` changes the rest of a record.
     /// Watchers, the feed and live queries learn of it from the changed catalogue.
     pub fn set_databases(
         self: &mut Arc<Self>,
