@@ -51,8 +51,8 @@ impl Import {
 pub struct Keeper {
     /// The name of the import.
     pub import: &'static str,
-    /// Completes the schema of a plugin with so many databases. The error says why the plugin
-    /// cannot have the import.
+    /// Completes the schema of a plugin, given its number of databases. The error says why the
+    /// plugin cannot have the import.
     pub declare: fn(&mut Schema, u32) -> Result<Option<RunCheck>, String>,
 }
 

@@ -139,7 +139,7 @@ impl Core {
     }
 }
 
-/// How long this node tries, if the client asks for so many milliseconds.
+/// The timeout that the client asks for, but at most `TIMEOUT_MAX`.
 pub(super) fn timeout_of(timeout_ms: u32) -> Duration {
     Duration::from_millis(timeout_ms.into()).min(TIMEOUT_MAX)
 }
